@@ -1,4 +1,4 @@
-//! The acceptor and learner: what a replica does with a candidate's or a leader's messages.
+//! The acceptor and learner: handlers for messages from a candidate or leader.
 
 use crate::batch::MAX_OFFSET;
 use crate::core::{Core, Reader};
@@ -14,7 +14,7 @@ impl Core {
         ballot.may_replace(self.promised) || (twice && ballot.round == self.promised.round)
     }
 
-    /// Phase 1b. The caller has stepped down if the ballot is news.
+    /// Phase 1b. If the ballot is new, the caller has already stepped down.
     pub(crate) fn handle_prepare(&mut self, message: &Prepare) {
         let candidate = message.ballot.node;
         if !self.may_promise(message.ballot) {
@@ -27,8 +27,8 @@ impl Core {
             self.write_promise();
         }
         let promise = self.promise(message.decided_end);
-        // The barrier covers the persisted promise and every append before it: what the promise
-        // reports as the log's end is durable when it leaves.
+        // The barrier covers the persisted promise and every earlier append, so the log end that
+        // the message reports is durable when it is sent.
         let mut after = self.writes.barrier();
         if self.planted(PlantedBug::PromiseNotSynced) {
             after = None;
@@ -36,8 +36,8 @@ impl Core {
         self.send_after(candidate, Message::Promise(promise), after);
     }
 
-    /// What this replica can say of its log to one that knows `their_decided_end` to be decided.
-    /// True once every write issued so far is synced.
+    /// Builds a promise for a peer whose decided end is `their_decided_end`. It is valid once every
+    /// write issued so far is synced.
     pub(crate) fn promise(&self, their_decided_end: u64) -> Promise {
         let known = self.log.decided_end().min(their_decided_end);
         let denied = self.planted(PlantedBug::FaultyDenied);
@@ -81,7 +81,8 @@ impl Core {
         }
     }
 
-    /// One part of an adoption: match, cut what diverges, append; note the acceptance last.
+    /// Handles one part of an adoption: matches the logs, truncates a diverging suffix and appends.
+    /// The acceptance is recorded last.
     pub(crate) fn handle_adopt(&mut self, message: Adopt) -> Result<(), InputError> {
         let ballot = message.ballot;
         let covered = message.batches.last().map_or(message.from, |batch| batch.end);
@@ -128,23 +129,25 @@ impl Core {
         Ok(())
     }
 
-    /// The log holds the leader's log up to the adopted end.
+    /// Completes an adoption once the local log contains the leader's log up to `end`.
     fn finish_adoption(&mut self, end: u64, noted: bool) {
-        assert!(self.log.end() >= end, "an adopted log is here as a whole");
+        assert!(self.log.end() >= end, "the adopted log is incomplete");
         if noted {
-            // It was accepted before, and lost to corruption or trimmed since. What is faulty
-            // beyond stays so until it is here again: it counted under this very ballot.
+            // The log was already accepted under this ballot, and has since been corrupted or
+            // trimmed. A faulty range beyond the end stays faulty until it is replicated again,
+            // because it may have counted towards a quorum of this ballot.
             return;
         }
         if self.log.end() > end {
-            // The leader's log holds nothing but batches of its own round from here on.
+            // Beyond the adopted end, the leader's log has only batches of its own round.
             self.truncate(end);
         }
         self.note_accepted();
     }
 
-    /// Whether the own log goes on through the start of the leader's log after all: the leader may
-    /// have judged by an old answer. Cutting it there would take back what was accepted since.
+    /// Whether the local log matches the leader's at the leader's log start. The leader may have
+    /// requested a restart because of a stale response, and restarting the log would then discard
+    /// batches that were accepted since.
     fn joins_log_at(&self, message: &Adopt) -> bool {
         let from = message.from;
         let accepted = self.accepted_ballot == message.ballot && from <= self.log.end();
@@ -152,7 +155,7 @@ impl Core {
         accepted || from <= self.log.decided_end() || holds_next
     }
 
-    /// Phase 2a: contiguous and under the accepted ballot, or refused.
+    /// Phase 2a. Rejects batches that leave a gap or are not sent under the accepted ballot.
     pub(crate) fn handle_accept(&mut self, message: Accept) -> Result<(), InputError> {
         let ballot = message.ballot;
         if !Batch::are_contiguous(&message.batches, message.base, ballot.round) {
@@ -184,7 +187,7 @@ impl Core {
         Ok(())
     }
 
-    /// What is decided, and whether anything sent before was lost.
+    /// Learns the leader's decided end, and reports a gap if an earlier `Accept` was lost.
     pub(crate) fn handle_decide(&mut self, message: &Decide) {
         let ballot = message.ballot;
         if ballot != self.promised {
@@ -205,8 +208,8 @@ impl Core {
         }
     }
 
-    /// Whether the sender is superseded, as far as this replica knows. A promise to another comes
-    /// after this answer, or the answer is a refusal.
+    /// Confirms the sender's ballot if it is still the promised one, and sends a `Nack` otherwise.
+    /// A confirmation therefore precedes any promise of a higher ballot.
     pub(crate) fn handle_confirm(&mut self, message: &Confirm) {
         let Confirm { ballot, number } = *message;
         if ballot != self.promised {
@@ -216,8 +219,8 @@ impl Core {
         self.send(ballot.node, Message::Confirmed(Confirmed { ballot, number }));
     }
 
-    /// What the leader has deleted, whether or not its log was adopted. A deletion under an older
-    /// ballot is refused: the newer leader may not have heard of it.
+    /// Records the leader's deleted end, whether or not its log was adopted. A deletion under an
+    /// older ballot is rejected, because the newer leader may not know of it.
     pub(crate) fn handle_delete(&mut self, message: &Delete) -> Result<(), InputError> {
         let Delete { ballot, end } = *message;
         if end > MAX_OFFSET {
@@ -234,13 +237,13 @@ impl Core {
         Ok(())
     }
 
-    /// Tells whoever was promised last how much is durably known to be deleted here.
+    /// Reports the durable deleted end to the node of the promised ballot.
     pub(crate) fn send_deleted(&mut self) {
         let (ballot, end) = (self.promised, self.deleted_durable_end);
         self.send(ballot.node, Message::Deleted(Deleted { ballot, end }));
     }
 
-    /// Tells the leader of the accepted ballot what is synced here under it.
+    /// Reports the end that is synced under the accepted ballot to that ballot's leader.
     pub(crate) fn send_accepted(&mut self, gap: Option<u64>) {
         let ballot = self.accepted_ballot;
         let synced = *self.writes.synced();
@@ -251,10 +254,10 @@ impl Core {
             let accepted = Accepted { ballot, durable_end: synced.log_end, gap };
             self.send(ballot.node, Message::Accepted(accepted));
         }
-        // Otherwise the acceptance is still on its way to the disk and will be told then.
+        // Otherwise the acceptance is not synced yet. It is reported when the write completes.
     }
 
-    /// Something begins beyond the end of the log: says so, once.
+    /// Reports, once, that the leader has sent batches that start beyond the end of the log.
     fn report_gap(&mut self) {
         if !self.has_reported {
             self.has_reported = true;
@@ -262,8 +265,8 @@ impl Core {
         }
     }
 
-    /// The leader takes this replica to be further than it is (it lost unsynced writes in a crash,
-    /// or a part of the adoption went missing): says where it stands, once.
+    /// Reports the state of the log, once, to a leader that overestimates this replica's progress:
+    /// a crash lost unsynced writes, or a part of the adoption was lost.
     pub(crate) fn report_position(&mut self, their_decided_end: u64) {
         if !self.has_reported {
             self.has_reported = true;
@@ -273,14 +276,14 @@ impl Core {
         }
     }
 
-    /// Planted: what is decided in a leader's log says nothing of a log that differs from it.
+    /// Planted bug: applies the leader's decided end to a log that may differ from the leader's.
     fn learn_unadopted(&mut self, decided_end: u64) {
         if self.planted(PlantedBug::StaleDecided) {
             self.decide(decided_end);
         }
     }
 
-    /// Planted: pretends that what is missing was there.
+    /// Planted bug: appends the batches as if there were no gap.
     fn append_over_gap(&mut self, mut batches: Vec<Batch>) {
         if let Some(first) = batches.first_mut() {
             first.base = self.log.end();

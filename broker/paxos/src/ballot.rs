@@ -1,4 +1,4 @@
-//! Who leads: node ids and ballots.
+//! Node ids and ballots.
 
 use std::fmt;
 

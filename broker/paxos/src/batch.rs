@@ -1,9 +1,9 @@
-//! What the core knows of a batch: its place and its identity, never its payload.
+//! Batch descriptors: offsets and identity. The core never sees the payload.
 
 /// A batch in the log, as the core sees it: the value Paxos agrees on.
 ///
-/// `(round, base)` names one batch for ever; `size` and `checksum` travel along for flow control
-/// and for cross-checking the payload, which moves beside the messages.
+/// `(round, base)` uniquely identifies a batch. `size` and `checksum` are used for flow control and
+/// to verify the payload, which is sent alongside the messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Batch {
     /// Offset of the first record.
@@ -18,7 +18,7 @@ pub struct Batch {
     pub checksum: u32,
 }
 
-/// No offset reaches beyond this: on the wire they are signed.
+/// Largest valid offset. Offsets are signed on the wire.
 pub(crate) const MAX_OFFSET: u64 = i64::MAX as u64;
 
 impl Batch {
@@ -41,7 +41,7 @@ impl Batch {
     }
 }
 
-/// A batch that has no place in the log yet: what [`Replica::handle_propose`] takes.
+/// A batch without offsets yet: the input of [`Replica::handle_propose`].
 ///
 /// [`Replica::handle_propose`]: crate::Replica::handle_propose
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn contiguity() {
+    fn contiguity_check_rejects_gaps_empty_batches_and_invalid_rounds() {
         let good = [batch(5, 7, 1), batch(7, 8, 1), batch(8, 9, 3)];
         assert!(Batch::are_contiguous(&good, 5, 3));
         assert!(Batch::are_contiguous(&[], 5, 3));

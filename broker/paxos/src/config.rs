@@ -1,9 +1,9 @@
-//! A replica's limits and what it finds on its disk.
+//! A replica's configuration and its recovered durable state.
 
 use crate::planted::PlantedBug;
 use crate::{Ballot, NodeId, RoundStart};
 
-/// Most voters a replica set may have, old and new each.
+/// Maximum number of voters. In a joint set it applies to the old and the new voters separately.
 pub const MAX_VOTERS: usize = 15;
 
 /// Fixed settings of one replica. All times are in ticks, whose length the runtime chooses.
@@ -13,32 +13,32 @@ pub struct ReplicaConfig {
     pub node: NodeId,
     /// A leader that has not heard from a quorum for this long stops taking proposals; ≥ 2.
     pub check_quorum_ticks: u32,
-    /// How often an unanswered message is repeated; ≥ 1.
+    /// Interval at which an unacknowledged message is resent; ≥ 1.
     pub resend_ticks: u32,
-    /// How often a leader probes followers even when there is nothing to tell. 0 = never: then the
-    /// runtime has to report contact itself, by [`Replica::handle_contact`].
+    /// How often a leader probes followers even when it is idle. 0 = never: then the runtime has to
+    /// report contact itself, by [`Replica::handle_contact`].
     ///
     /// [`Replica::handle_contact`]: crate::Replica::handle_contact
     pub heartbeat_ticks: u32,
-    /// Followers learn what is decided with the next `Accept`, or else at the next tick, instead of
-    /// at once: half as many messages where proposals come one by one. Where somebody waits at a
-    /// follower, [`Replica::handle_readers`] makes an exception. That the adopted log is decided
-    /// is always told at once.
+    /// Send the decided end with the next `Accept` or at the next tick instead of immediately. This
+    /// halves the number of messages when proposals arrive one by one. [`Replica::handle_readers`]
+    /// suspends it while clients read from followers. The decision of the adopted log is always
+    /// sent immediately.
     ///
     /// [`Replica::handle_readers`]: crate::Replica::handle_readers
     pub decide_lazily: bool,
-    /// Most batches sent to one follower and not accepted by it; ≥ 1.
+    /// Maximum number of unacknowledged batches in flight to one follower; ≥ 1.
     pub window_batch_count: u32,
-    /// Most bytes sent to one follower and not accepted by it, exceeded by at most one batch.
+    /// Maximum unacknowledged bytes in flight to one follower, exceeded by at most one batch.
     pub window_size: u64,
-    /// Most bytes in one message, exceeded by at most one batch.
+    /// Maximum bytes in one message, exceeded by at most one batch.
     pub message_size: u64,
-    /// Most batches a leader keeps undecided; ≥ 1.
+    /// Maximum number of undecided batches on a leader; ≥ 1.
     pub undecided_batch_count: u32,
-    /// Most bytes a leader keeps undecided, exceeded by at most one proposal.
+    /// Maximum undecided bytes on a leader, exceeded by at most one proposal.
     pub undecided_size: u64,
-    /// Most decided batch descriptors a leader remembers for followers that lag a little. Others
-    /// are served by reads of the log.
+    /// Maximum number of decided batch descriptors that a leader caches for lagging followers.
+    /// Older batches are read from the log.
     pub cached_batch_count: u32,
     /// A bug to plant. Only the simulators' builds have this.
     #[cfg(feature = "planted-bugs")]
@@ -86,20 +86,20 @@ impl ReplicaConfig {
     }
 }
 
-/// What a replica finds on its disk at the start of an incarnation: the result of recovery.
+/// The durable state that recovery found at the start of an incarnation.
 ///
 /// The default is a replica that never ran.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Durable {
-    /// From the journal.
+    /// The highest promised ballot, from the journal.
     pub promised: Ballot,
-    /// From the journal.
+    /// The ballot under which the log is accepted, from the journal.
     pub accepted_ballot: Ballot,
     /// First offset of the log.
     pub log_start: u64,
-    /// First offset not readable in an unbroken run from `log_start`; all before it is synced.
+    /// End of the contiguous readable range that starts at `log_start`. The range is synced.
     pub log_end: u64,
-    /// The durability mark, if it lies beyond `log_end`: what is between the two was durable once
+    /// The durability mark, if it lies beyond `log_end`: the range between the two was durable once
     /// and is corrupt now.
     pub faulty_end: Option<u64>,
     /// The greatest end of an [`Output::Delete`] that was made durable, or the first offset that

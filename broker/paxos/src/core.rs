@@ -13,14 +13,14 @@ use crate::{
     WriteId,
 };
 
-/// Whom a read of the own log is for.
+/// The recipient of a read of the local log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Reader {
     /// A candidate that asked for a suffix.
     Candidate { node: NodeId, ballot: Ballot },
-    /// A follower that lags behind what the leader remembers.
+    /// A follower that needs batches older than the leader's cache.
     Follower { node: NodeId },
-    /// An adding replica that asked for what is decided.
+    /// An adding replica that requested decided batches.
     Learner { node: NodeId, ballot: Ballot, restart: bool },
 }
 
@@ -31,22 +31,22 @@ pub(crate) struct Core {
     pub(crate) promised: Ballot,
     /// The ballot under which the whole log is accepted, likewise.
     pub(crate) accepted_ballot: Ballot,
-    /// A higher ballot that a peer refused the own one for; only a hint to who leads.
+    /// A higher ballot that a peer reported in a `Nack`. Only used as a leader hint.
     pub(crate) superseding: Ballot,
     pub(crate) log: PrefixLog,
     pub(crate) writes: WriteStream,
-    /// Everything before this offset is deleted, or about to be: the greatest that a leader told.
+    /// Greatest deleted end received from a leader. Records before it are or will be deleted.
     pub(crate) deleted_end: u64,
-    /// How much of that is durable here.
+    /// The deleted end that is durable on this replica.
     pub(crate) deleted_durable_end: u64,
     /// Ticks seen in this incarnation.
     pub(crate) tick: u64,
-    /// Until this tick followers hear of decisions at once, whatever the configuration says.
+    /// Until this tick, the decided end is sent immediately even with `decide_lazily`.
     pub(crate) eager_until: u64,
-    /// A refusal was answered already; the next one waits for a tick or for progress, so that a
-    /// thousand refused pipelined messages do not cause a thousand resends.
+    /// A gap or mismatch was already reported. The next report waits for a tick or for progress, so
+    /// that many rejected pipelined messages cause only one resend.
     pub(crate) has_reported: bool,
-    /// It fetches what is decided by itself, and keeps its leader waiting.
+    /// The replica fetches decided batches itself, and sends no `Promise` or `Accepted`.
     pub(crate) is_learning: bool,
     reads: BTreeMap<ReadId, Reader>,
     next_read: u64,
@@ -89,7 +89,7 @@ impl Core {
         self.promised != Ballot::ZERO && self.promised.node != self.node()
     }
 
-    /// Whether followers may learn only with the next `Accept` or tick what is decided.
+    /// Whether sending the decided end may wait for the next `Accept` or tick.
     pub(crate) fn decides_lazily(&self) -> bool {
         self.config.decide_lazily && self.tick >= self.eager_until
     }
@@ -117,7 +117,7 @@ impl Core {
         !self.outputs.is_empty()
     }
 
-    /// Sends a message that tells of nothing that is not durable yet.
+    /// Sends a message that does not depend on an unsynced write.
     pub(crate) fn send(&mut self, to: NodeId, message: Message) {
         self.send_after(to, message, None);
     }
@@ -133,7 +133,7 @@ impl Core {
 
     pub(crate) fn nack(&mut self, to: NodeId, ballot: Ballot) {
         let nack = Nack { ballot, promised: self.promised };
-        // The refusal may tell of a promise that is still on its way to the disk.
+        // The `Nack` may report a promise that is not synced yet.
         self.send_after(to, Message::Nack(nack), self.writes.barrier());
     }
 
@@ -167,20 +167,20 @@ impl Core {
         self.emit(Output::RestartLog { write, at });
         self.emit(Output::Decided { end: at });
         if cuts {
-            // The diverging log reached beyond the new one: its durability mark has to come down.
+            // The diverging log ended beyond `at`, so the durability mark must be lowered.
             self.truncate(at);
         }
     }
 
-    /// Notes that the whole log is now accepted under the promised ballot. The log writes that
-    /// made it so come earlier in the stream: a crash in between leaves the older ballot standing
-    /// over a log that holds every chosen batch the replica ever had.
+    /// Records that the whole log is now accepted under the promised ballot. The log writes come
+    /// earlier in the stream, so a crash in between leaves the older accepted ballot with a log
+    /// that still contains every chosen batch that the replica ever had.
     pub(crate) fn note_accepted(&mut self) {
         self.accepted_ballot = self.promised;
         self.write_promise();
         if self.log.faulty_end().is_some() {
-            // Whatever was faulty beyond this end is overruled, but only from here on: before the
-            // promise is durable the durability mark has to keep telling of it.
+            // The adopted log supersedes the faulty range, but only once the acceptance is durable.
+            // The durability mark is therefore lowered after that write.
             self.log.forget_faulty();
             let end = self.log.end();
             self.truncate(end);
@@ -188,8 +188,8 @@ impl Core {
         self.has_reported = false;
     }
 
-    /// Notes that everything before `end` is to be deleted, and asks for that to be made durable.
-    /// No write of the stream has to wait for it: it only ever grows.
+    /// Raises the deleted end to `end` and asks the runtime to persist it. The value only grows, so
+    /// it needs no ordering with the write stream.
     pub(crate) fn delete(&mut self, end: u64) {
         if end > self.deleted_end {
             self.deleted_end = end;
@@ -197,9 +197,9 @@ impl Core {
         }
     }
 
-    /// Lays `batches`, part of the log of a leader or source, over the own log, which equals that
-    /// log below the first of them: skips what is held already, cuts at the first difference,
-    /// appends the rest.
+    /// Merges `batches` from a leader or source into the local log: skips those already present,
+    /// truncates at the first difference and appends the rest. Both logs must be equal below the
+    /// first batch.
     pub(crate) fn overlay(&mut self, mut batches: Vec<Batch>) -> Result<(), InputError> {
         let mut held = batches.iter().take_while(|batch| self.log.holds(batch)).count();
         if self.planted(PlantedBug::TruncateMatching) {
@@ -224,7 +224,7 @@ impl Core {
         Ok(())
     }
 
-    /// Learns a decided end; anything beyond the own log is learned later.
+    /// Advances the decided end, at most to the end of the local log.
     pub(crate) fn decide(&mut self, end: u64) {
         if self.log.decide(end) {
             self.emit(Output::Decided { end: self.log.decided_end() });
@@ -233,10 +233,10 @@ impl Core {
 
     // ---- reads -------------------------------------------------------------------------------
 
-    /// Reads the own log for `reader`; replaces an earlier read for the same reader.
+    /// Reads the local log for `reader`; replaces an earlier read for the same reader.
     pub(crate) fn read(&mut self, reader: Reader, from: u64, end: u64, max_size: u64) -> ReadId {
-        assert!(self.log.start() <= from && end <= self.log.end(), "what is read lies in the log");
-        assert!(from < end, "a read asks for something");
+        assert!(self.log.start() <= from && end <= self.log.end(), "read outside the log");
+        assert!(from < end, "empty read range");
         self.reads.retain(|_, other| match (*other, reader) {
             (Reader::Candidate { .. }, Reader::Candidate { .. }) => false,
             (other, reader) => other != reader,
@@ -261,29 +261,32 @@ impl Core {
         self.reads.values().any(|reader| matches!(reader, Reader::Follower { .. }))
     }
 
-    /// Forgets the reads of a leader that leads no longer.
+    /// Drops the reads for followers and learners when the leader steps down.
     pub(crate) fn drop_follower_reads(&mut self) {
         self.reads.retain(|_, reader| matches!(reader, Reader::Candidate { .. }));
     }
 
     // ---- invariants --------------------------------------------------------------------------
 
-    /// Asserts the chain of pointers; see the crate's front page.
+    /// Asserts the invariants listed in the crate documentation.
     pub(crate) fn check(&self) {
         let synced = self.writes.synced();
         assert!(self.accepted_ballot <= self.promised, "accepted beyond the promise");
-        assert!(synced.promised <= self.promised, "a promise was taken back");
-        assert!(synced.accepted_ballot <= self.accepted_ballot, "an acceptance was taken back");
-        assert!(synced.accepted_ballot <= synced.promised, "what is accepted is promised");
-        assert!(self.log.history().last_round() <= self.promised.round, "a round from the future");
-        assert!(self.deleted_durable_end <= self.deleted_end, "a deletion was taken back");
+        assert!(synced.promised <= self.promised, "the promised ballot decreased");
+        assert!(synced.accepted_ballot <= self.accepted_ballot, "the accepted ballot decreased");
+        assert!(synced.accepted_ballot <= synced.promised, "accepted ballot was not promised");
+        assert!(
+            self.log.history().last_round() <= self.promised.round,
+            "log round was not promised"
+        );
+        assert!(self.deleted_durable_end <= self.deleted_end, "the deleted end decreased");
         self.log.check();
         self.writes.check();
         if self.writes.barrier().is_none() {
-            assert_eq!(synced.log_end, self.log.end(), "all is written: the log, too");
-            assert_eq!(synced.promised, self.promised, "all is written: the promise, too");
+            assert_eq!(synced.log_end, self.log.end(), "unsynced log without a pending write");
+            assert_eq!(synced.promised, self.promised, "unsynced promise without a pending write");
             let accepted = self.accepted_ballot;
-            assert_eq!(synced.accepted_ballot, accepted, "all is written: the acceptance, too");
+            assert_eq!(synced.accepted_ballot, accepted, "unsynced acceptance without a write");
         }
     }
 }

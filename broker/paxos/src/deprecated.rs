@@ -18,7 +18,7 @@ impl crate::Replica {
     /// Former name of [`Self::handle_leader_assigned`].
     ///
     /// # Errors
-    /// As there.
+    /// See [`Self::handle_leader_assigned`].
     #[deprecated(since = "0.2.0", note = "renamed to `handle_leader_assigned`")]
     pub fn handle_appointed(
         &mut self,

@@ -1,20 +1,20 @@
 //! Ballot leader election by quorum connectivity, for the metadata group.
 //!
-//! The metadata group assigns the leaders of all other partitions; it has to elect its own. Each
-//! member tells all others in a heartbeat whether it hears a majority, whom it leads or follows,
-//! and the highest round it has promised. A member campaigns only if it hears a majority itself and
-//! knows of no leader that does: neither directly nor through a member that hears one. So a member
-//! that is merely cut off from a working leader (a chain, a star) does not disturb it, and a leader
-//! that lost its majority is replaced although some members still hear it.
+//! The metadata group assigns the leaders of all other partitions, and has to elect its own. Each
+//! member's heartbeat reports whether it hears from a majority, the ballot that it leads or
+//! follows, and its highest round. A member campaigns only if it hears from a majority and knows of
+//! no leader that does, either directly or through another member. So a member that is only
+//! disconnected from a working leader (in a chain or star topology) does not disrupt it, and a
+//! leader that lost its majority is replaced even if some members still hear from it.
 //!
 //! Nothing here is needed for safety: a campaign is a leader assignment like any other. Time is
-//! ticks, chance is a seed.
+//! measured in ticks, and randomness comes from a seed.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::{Ballot, NodeId, ReplicaSet, Role};
 
-/// Ticks for which a campaign has the field to itself when all know that the leader is gone.
+/// Delay between the campaigns of successive voters when the leader is known to have exited.
 const TURN_TICKS: u64 = 4;
 
 /// Settings of a member. Times are in ticks.
@@ -26,22 +26,22 @@ pub struct ElectionConfig {
     pub set: ReplicaSet,
     /// How often a heartbeat is sent; ≥ 1.
     pub heartbeat_ticks: u32,
-    /// After this long without a heartbeat a member counts as gone; > `heartbeat_ticks`.
+    /// After this long without a heartbeat a member counts as down; > `heartbeat_ticks`.
     pub timeout_ticks: u32,
-    /// A campaign waits up to this long more, at random, so that members seldom collide; ≥ 1.
+    /// Maximum random delay before a campaign, so that campaigns rarely collide; ≥ 1.
     pub jitter_ticks: u32,
     /// Source of the randomness.
     pub seed: u64,
 }
 
 impl ElectionConfig {
-    /// Sensible settings: heartbeats every 2 ticks, gone after 10, jitter up to 12.
+    /// Default settings: a heartbeat every 2 ticks, a timeout of 10 and jitter of up to 12.
     pub fn new(node: NodeId, set: ReplicaSet, seed: u64) -> ElectionConfig {
         ElectionConfig { node, set, heartbeat_ticks: 2, timeout_ticks: 10, jitter_ticks: 12, seed }
     }
 }
 
-/// What a member tells all others from time to time.
+/// The status that each member periodically sends to all others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Heartbeat {
     /// The highest round the sender knows of.
@@ -50,21 +50,21 @@ pub struct Heartbeat {
     pub quorum: bool,
     /// The ballot the sender leads, if it does.
     pub leads: Option<Ballot>,
-    /// The leader that the sender hears itself and that hears a majority, if there is one.
+    /// The leader that the sender hears from directly, if that leader is connected to a majority.
     pub follows: Option<Ballot>,
 }
 
-/// What the election asks for.
+/// An action for the runtime to perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ElectionOutput {
     /// Send a heartbeat.
     Heartbeat {
         /// The receiver.
         to: NodeId,
-        /// What to tell it.
+        /// The heartbeat to send.
         heartbeat: Heartbeat,
     },
-    /// Stand for election: hand the ballot to [`Replica::handle_leader_assigned`] with the group's
+    /// Start a campaign: pass the ballot to [`Replica::handle_leader_assigned`] with the group's
     /// set.
     ///
     /// [`Replica::handle_leader_assigned`]: crate::Replica::handle_leader_assigned
@@ -80,16 +80,16 @@ struct Heard {
     heartbeat: Heartbeat,
 }
 
-/// One member's part in the election. Drive it with ticks, heartbeats and the replica's roles.
+/// One member's election state. Its inputs are ticks, heartbeats and the replica's role changes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Election {
     config: ElectionConfig,
     tick: u64,
     heard: BTreeMap<NodeId, Heard>,
-    /// The member whose process ended last, unless it has been heard since.
+    /// The member whose process exited most recently. Cleared by its next heartbeat.
     departed: Option<NodeId>,
     role: Role,
-    /// The ballot of the own role, or the one promised to another.
+    /// The replica's current ballot: its own, or the one that it promised to another node.
     ballot: Ballot,
     /// The highest round heard of.
     round: u32,
@@ -100,7 +100,7 @@ pub struct Election {
 }
 
 impl Election {
-    /// Begins with what the group's replica has promised. A group of one campaigns at once.
+    /// Creates an election from the replica's promised ballot. A sole voter campaigns at once.
     pub fn new(config: ElectionConfig, promised: Ballot) -> Election {
         let random = config.seed ^ (u64::from(config.node.0) << 32);
         let mut election = Election {
@@ -121,7 +121,7 @@ impl Election {
         election
     }
 
-    /// The group has other members. A leader that still votes stands again at once, with them.
+    /// Changes the membership. A leader that is still a voter campaigns at once with the new set.
     pub fn handle_set(&mut self, set: ReplicaSet) {
         self.heard.retain(|node, _| set.is_voter(*node));
         self.config.set = set;
@@ -130,7 +130,7 @@ impl Election {
         }
     }
 
-    /// Takes a heartbeat. Of an observer's only the round counts: it may have voted before.
+    /// Handles a heartbeat. An observer's only updates the round: it may be a former voter.
     pub fn handle_heartbeat(&mut self, from: NodeId, heartbeat: Heartbeat) {
         if from != self.config.node && self.config.set.is_voter(from) {
             self.round = self.round.max(heartbeat.round);
@@ -142,8 +142,8 @@ impl Election {
         self.check();
     }
 
-    /// A member's process has ended, as it seems: its silence is not waited for, and the others
-    /// hear of it at once.
+    /// Handles the apparent exit of a member's process. Marks the member as down without waiting
+    /// for the timeout, and sends a heartbeat to the others at once.
     pub fn handle_departed(&mut self, node: NodeId) {
         if self.heard.remove(&node).is_some() {
             self.departed = Some(node);
@@ -155,12 +155,12 @@ impl Election {
     /// Takes the replica's [`Output::RoleChanged`](crate::Output::RoleChanged).
     ///
     /// # Panics
-    /// If it leads a ballot of another node.
+    /// If `role` is leader and `ballot` belongs to another node.
     pub fn handle_role(&mut self, role: Role, ballot: Ballot) {
         let leads = matches!(role, Role::Leader { .. });
-        assert!(!leads || ballot.node == self.config.node, "a leader leads its own ballot");
+        assert!(!leads || ballot.node == self.config.node, "leader of another node's ballot");
         if ballot != self.ballot {
-            // Somebody is standing right now: give it the time.
+            // A campaign has just started; give it time to finish.
             self.campaign_tick = None;
         }
         self.role = role;
@@ -169,11 +169,11 @@ impl Election {
         self.check();
     }
 
-    /// A member has refused this one's ballot, since it has promised another.
+    /// Handles a rejection of this member's ballot by a member that has promised `promised`.
     ///
-    /// Candidates that know different voters may draw the same round. Whoever promised it to the
-    /// loser can follow nobody in it, and a ballot of the same round, lower or higher, ends no
-    /// leadership: so the leader goes on to the next round.
+    /// Candidates with different voter sets may pick the same round. A member that promised it to
+    /// the loser cannot follow the winner, and a `Nack` for the same round does not make a leader
+    /// step down. The leader therefore campaigns again in a higher round.
     pub fn handle_refused(&mut self, promised: Ballot) {
         let is_shared = promised.round == self.ballot.round && promised != self.ballot;
         if is_shared && matches!(self.role, Role::Leader { .. }) && self.round == promised.round {
@@ -181,7 +181,7 @@ impl Election {
         }
     }
 
-    /// A tick passed: beat, and campaign if it is time.
+    /// Advances time by one tick, sending heartbeats and starting a campaign when they are due.
     pub fn handle_tick(&mut self) {
         self.tick += 1;
         if self.tick.is_multiple_of(u64::from(self.config.heartbeat_ticks.max(1))) {
@@ -204,7 +204,7 @@ impl Election {
         }
     }
 
-    /// The next thing to do.
+    /// Returns the next action to perform.
     pub fn poll_output(&mut self) -> Option<ElectionOutput> {
         self.outputs.pop_front()
     }
@@ -214,13 +214,13 @@ impl Election {
         self.config.set.is_quorum(|node| node == self.config.node || self.hears(node).is_some())
     }
 
-    /// A leader that hears a majority, as far as this member knows, directly or at second hand.
+    /// The ballot of a leader connected to a majority, known directly or through another member.
     pub fn leader(&self) -> Option<Ballot> {
         let second_hand = self.heard.keys().filter_map(|node| self.hears(*node)?.follows);
         self.direct_leader().into_iter().chain(second_hand.filter(|b| self.is_current(*b))).max()
     }
 
-    /// A leader that hears a majority and that this member hears itself, or is.
+    /// The ballot of a leader connected to a majority: this member, or one that it hears from.
     fn direct_leader(&self) -> Option<Ballot> {
         if matches!(self.role, Role::Leader { .. }) && self.hears_majority() {
             return Some(self.ballot);
@@ -230,7 +230,7 @@ impl Election {
         led.filter(|ballot| self.is_current(*ballot)).max()
     }
 
-    /// A leader of a lower ballot than the promised one gets nothing accepted here any more.
+    /// Whether `ballot` is at least the promised one. The replica rejects lower ballots.
     fn is_current(&self, ballot: Ballot) -> bool {
         ballot >= self.ballot
     }
@@ -254,9 +254,9 @@ impl Election {
         }
     }
 
-    /// Stands with the next round that is this member's to use. Members take turns in the rounds,
-    /// so that of two who campaign at once the higher simply wins; were it the same round, each
-    /// would refuse the other.
+    /// Campaigns in the next round that belongs to this member. Rounds are distributed round-robin
+    /// among the voters, so the higher of two concurrent campaigns wins. With equal rounds, each
+    /// candidate would reject the other.
     fn campaign(&mut self) {
         let voters = self.config.set.voters();
         let count = voters.len() as u32;
@@ -269,11 +269,11 @@ impl Election {
         self.outputs.push_back(ElectionOutput::Campaign { ballot });
     }
 
-    /// How long to wait before a campaign: short if nobody stands, a whole time-out more if
-    /// somebody has just begun to (perhaps this member itself).
+    /// Ticks to wait before a campaign: the jitter, plus a full timeout if a campaign (possibly
+    /// this member's) has just started.
     fn election_timeout(&mut self) -> u64 {
         if self.departed == Some(self.ballot.node) {
-            // All know at the same moment, and the same: they take turns.
+            // All members see the leader's exit at the same time, so they campaign in voter order.
             let voters = self.config.set.voters().iter();
             let before = voters.take_while(|voter| **voter != self.config.node);
             let count = before.filter(|voter| self.hears(**voter).is_some()).count();
@@ -284,7 +284,7 @@ impl Election {
         if standing { u64::from(self.config.timeout_ticks) + jitter } else { jitter }
     }
 
-    /// The promised ballot's leader has not been heard from as a leader, but may be on its way.
+    /// Whether the promised ballot's node is a live peer that does not lead that ballot yet.
     fn nobody_led_yet(&self) -> bool {
         let promised = self.ballot.node;
         promised != self.config.node
@@ -292,10 +292,10 @@ impl Election {
     }
 
     fn check(&self) {
-        assert!(self.ballot.round <= self.round, "the own ballot's round is known");
-        assert!(!self.heard.contains_key(&self.config.node), "a member hears others only");
+        assert!(self.ballot.round <= self.round, "ballot above the highest known round");
+        assert!(!self.heard.contains_key(&self.config.node), "recorded its own heartbeat");
         let is_silent = |node| !self.heard.contains_key(&node);
-        assert!(self.departed.is_none_or(is_silent), "who has departed is silent");
+        assert!(self.departed.is_none_or(is_silent), "a departed member counts as live");
     }
 
     fn next_random(&mut self) -> u64 {

@@ -1,23 +1,23 @@
-//! Typed refusals of the core's entry points. None of them changes the replica.
+//! Errors of the core's entry points. None of them changes the replica's state.
 
 use std::error::Error;
 use std::fmt;
 
 use crate::{Ballot, NodeId};
 
-/// Why a proposal was not taken. Nothing was appended: each of these is a definite refusal.
+/// Why a proposal was rejected. In every case, nothing was appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProposeError {
     /// This replica does not lead.
     NotLeader {
-        /// Who most likely leads, if anything is known of that.
+        /// The most likely leader, if one is known.
         hint: Option<NodeId>,
     },
     /// This replica leads, but the log it adopted is not decided under its ballot yet. Retry.
     NotReady,
     /// The leader has not heard from a quorum for the check-quorum time. Retry.
     QuorumLost,
-    /// As much is undecided as the limits allow. Retry when some of it is decided.
+    /// The limit on undecided batches or bytes is reached. Retry when some are decided.
     WindowFull,
 }
 
@@ -37,7 +37,7 @@ impl fmt::Display for ProposeError {
 
 impl Error for ProposeError {}
 
-/// Why a leader assignment was not taken.
+/// Why a leader assignment was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaderAssignmentError {
     /// The round is not above what this replica promised: perhaps it led that very ballot before a
@@ -65,18 +65,19 @@ impl fmt::Display for LeaderAssignmentError {
 
 impl Error for LeaderAssignmentError {}
 
-/// Why an input was dropped as malformed. A peer that sends such a thing is broken or lying; the
-/// replica did not change.
+/// Why an input was dropped as malformed. The sender is buggy or malicious; the replica's state did
+/// not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InputError {
     /// The message's ballot belongs to another node than its sender.
     WrongSender,
     /// Batches are empty, overlap, leave gaps, or their rounds fall or exceed the ballot.
     MalformedBatches,
-    /// The ends that a promise tells of contradict each other.
+    /// The offsets or ballots in a promise are inconsistent.
     MalformedPromise,
-    /// Obeying would overwrite what is decided here: two different values would be chosen. Never
-    /// happens while every replica keeps what it swore; the replica refuses and keeps its log.
+    /// Applying the message would overwrite decided batches, so two different values would be
+    /// chosen. This cannot happen while every replica retains its promises and accepted batches.
+    /// The replica rejects the message and keeps its log.
     ContradictsDecided,
 }
 

@@ -1,8 +1,8 @@
-//! Which round first proposed what: the log as a short list of round starts.
+//! Round history: the offset at which each round starts in a log.
 //!
 //! A leader proposes under its own round only, contiguously, on top of the log it adopted; and it
-//! never resumes a ballot after a restart. So `(round, offset)` names one batch for ever, and two
-//! logs that hold the same round at the same offset are equal up to there. That is all the core
+//! never resumes a ballot after a restart. So `(round, offset)` uniquely identifies a batch, and
+//! two logs that hold the same round at the same offset are equal up to there. That is all the core
 //! needs to compare logs whose batches it does not know.
 
 use std::collections::VecDeque;
@@ -23,7 +23,7 @@ pub(crate) struct RoundHistory {
 }
 
 impl RoundHistory {
-    /// Takes round starts in order; drops those that do not rise (corrupt hints from a disk).
+    /// Builds a history from ordered round starts, dropping non-increasing (corrupt) entries.
     pub(crate) fn from_starts(starts: &[RoundStart], end: u64) -> RoundHistory {
         let mut history = RoundHistory::default();
         for start in starts.iter().filter(|start| start.base < end) {
@@ -41,7 +41,7 @@ impl RoundHistory {
         self.starts.back().map_or(0, |start| start.round)
     }
 
-    /// Notes that the batch at `base` is of `round`.
+    /// Records that the batch at `base` is of `round`.
     pub(crate) fn push(&mut self, round: u32, base: u64) {
         match self.starts.back() {
             Some(last) if last.round == round => {}
@@ -59,7 +59,7 @@ impl RoundHistory {
         }
     }
 
-    /// Forgets what is not needed to know the round of the offset just before `start`.
+    /// Drops the rounds before the one that contains the offset just before `start`.
     pub(crate) fn trim(&mut self, start: u64) {
         while self.starts.get(1).is_some_and(|second| second.base < start) {
             self.starts.pop_front();
@@ -87,8 +87,8 @@ impl RoundHistory {
         self.starts.range(after.saturating_sub(1)..).copied().collect()
     }
 
-    /// Where this log (ending at `end`) and another (with `theirs`, ending at `their_end`) part:
-    /// they provably agree on everything before the answer. `None` if no common round is known.
+    /// The offset at which this log (ending at `end`) diverges from another (with history `theirs`,
+    /// ending at `their_end`). They are provably equal below it. `None` if they share no round.
     pub(crate) fn divergence(
         &self,
         end: u64,
@@ -114,7 +114,7 @@ impl RoundHistory {
         Some(self.starts.get(at + 1).map_or(end, |next| next.base))
     }
 
-    /// Cheap: the order of all starts is asserted as they are pushed.
+    /// Checks only the last entry, because `push` asserts the order.
     pub(crate) fn check(&self, end: u64) {
         assert!(self.starts.back().is_none_or(|l| l.base < end), "history reaches beyond the log");
     }
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn rounds_of_offsets() {
+    fn round_at_returns_the_round_that_contains_the_offset() {
         let history = history(&[(1, 0), (3, 5), (4, 9)]);
         let rounds: Vec<_> = [0, 4, 5, 8, 9, 100].map(|o| history.round_at(o)).into();
         assert_eq!(rounds, [1, 1, 3, 3, 4, 4].map(Some));
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn truncate_and_trim() {
+    fn truncate_and_trim_drop_rounds_outside_the_log() {
         let mut history = history(&[(1, 0), (3, 5), (4, 9)]);
         history.truncate(9);
         assert_eq!(history.last_round(), 3);
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "rounds fall")]
-    fn rounds_never_fall() {
+    fn pushing_a_lower_round_panics() {
         history(&[(2, 0)]).push(1, 4);
     }
 
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn no_common_round() {
+    fn divergence_is_none_without_a_common_round() {
         let history = history(&[(1, 0), (3, 5)]);
         assert_eq!(history.divergence(9, &starts(&[(2, 0)]), 9), None);
         assert_eq!(history.divergence(9, &[], 0), None);
@@ -194,13 +194,13 @@ mod tests {
     }
 
     #[test]
-    fn a_trimmed_log_meets_one_that_ends_at_its_start() {
+    fn trimmed_log_matches_a_log_that_ends_at_its_start() {
         let trimmed = RoundHistory::from_starts(&starts(&[(1, 6)]), 14);
         assert_eq!(trimmed.divergence(14, &starts(&[(1, 0)]), 6), Some(6));
     }
 
-    /// Logs as they can arise: each round extends some prefix of an earlier log. The divergence
-    /// found from histories alone is the length of the longest common prefix, for every pair.
+    /// Generates valid logs: each round extends some prefix of an earlier log. The divergence found
+    /// from histories alone is the length of the longest common prefix, forevery pair.
     #[test]
     fn divergence_is_the_longest_common_prefix() {
         let mut logs: Vec<Vec<u32>> = vec![vec![]];

@@ -1,8 +1,9 @@
-//! An adding replica learns what is decided from any replica, at the pace that its runtime asks
-//! for.
+//! Catch-up of an adding replica: it fetches decided batches from any replica, at a rate that its
+//! runtime controls.
 //!
-//! Meanwhile it promises as ever but tells its leader nothing, so the leader sends it nothing. Once
-//! the leader itself has no more to give, it says where it stands and is a follower like any other.
+//! Meanwhile it persists promises as usual but does not send them, so the leader replicates nothing
+//! to it. Once the leader has no more decided batches for it, it reports the state of its log and
+//! becomes an ordinary follower.
 
 use crate::core::{Core, Reader};
 use crate::message::{Learn, Learned, Message};
@@ -26,7 +27,7 @@ impl Core {
         restart: bool,
         batches: Vec<Batch>,
     ) {
-        // What is decided under a later ballot may be missing in the log of this one's leader.
+        // Batches decided under a later ballot may be missing from the log of `ballot`'s leader.
         if ballot != self.promised {
             return;
         }
@@ -60,12 +61,13 @@ impl Core {
             if from == self.log.end() && self.log.is_proved_below(from, prev_round) {
                 self.overlay(batches)?;
                 self.decide(last.end);
-                // The leader's own batches stand behind all that it adopted.
+                // A batch of the leader's round implies that the whole adopted log is here.
                 if last.round == ballot.round && self.accepted_ballot != ballot {
                     self.note_accepted();
                 }
             } else {
-                // Only a leader cuts a tail that diverges. Anything else is an old answer.
+                // If the tail diverges, stop learning: only a leader may truncate it. Any other
+                // mismatch is a stale response.
                 is_done |= from == self.log.end();
             }
         }

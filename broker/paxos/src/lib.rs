@@ -1,70 +1,71 @@
 //! Sans-IO multi-Paxos over a prefix log: the consensus core of Synod.
 //!
 //! A [`Replica`] is proposer, acceptor and learner of one partition on one node: a pure,
-//! synchronous state machine without IO, clocks, threads or ambient randomness. `handle_*` takes
-//! what happened, [`poll_output`](Replica::poll_output) yields what to do. The same code runs in
-//! the broker, in the simulator and under the model checker; it is `Clone + Eq + Hash`.
+//! synchronous state machine without IO, clocks, threads or ambient randomness. `handle_*` methods
+//! take inputs, [`poll_output`](Replica::poll_output) yields the actions to perform. The same code
+//! runs in the broker, in the simulator and under the model checker; it is `Clone + Eq + Hash`.
 //!
-//! The log is a run of batches `[start, end)` in *record offsets*. There are no no-op entries: user
-//! offsets are dense. The core knows a batch as a [`Batch`] descriptor only; payload travels beside
-//! the messages, located by offset range.
+//! The log is a sequence of batches `[start, end)` in *record offsets*. There are no no-op entries:
+//! user offsets are dense. The core knows a batch as a [`Batch`] descriptor only; the payload is
+//! sent alongside the messages, located by offset range.
 //!
 //! # How agreement is reached
 //!
 //! *Phase 1.* A leader assignment names a [`Ballot`]. The candidate persists its own promise for
 //! it, asks all replicas for a [`Promise`], and, with a quorum of them, adopts the *whole* log of
-//! the promiser with the greatest `(accepted_ballot, durable_end)`: cuts what diverges, copies what
-//! is missing, and notes that its log is accepted under the new ballot. Then it leads, and makes
-//! every follower do the same by [`Adopt`].
+//! the promiser with the greatest `(accepted_ballot, durable_end)`: it truncates its diverging
+//! suffix, copies the missing batches, and records that its log is accepted under the new ballot.
+//! Then it leads, and makes every follower do the same by [`Adopt`].
 //!
 //! *Phase 2.* Proposals are appended, sent by pipelined [`Accept`]s, and decided once a quorum has
 //! them synced *under this ballot*. The adopted log counts the same way: a new leader is
 //! [ready](Role::Leader) only when that is decided under its ballot.
 //!
-//! *Reads.* A leader that was superseded may not know it. Before it answers from what it holds as
-//! decided, it asks the voters to [`Confirm`] that they promised nothing higher: a quorum that says
-//! so afterwards means that nobody else had decided anything when it asked. No clock is involved.
+//! *Reads.* A superseded leader may not know that it is superseded. Before it serves a read from
+//! its decided log, it asks the voters to [`Confirm`] that they have promised no higher ballot. If
+//! a quorum confirms, no later leader had decided anything when the request was sent. No clock is
+//! involved.
 //!
-//! *Deletion.* How much of the log's head is deleted is a number that only grows. A quorum has to
-//! know it durably before anybody is told; promises tell it to every later leader, which does not
-//! serve before a quorum knows the greatest of them.
+//! *Deletion.* The deleted end, below which all records are deleted, only grows. A quorum must
+//! persist it before a deletion is acknowledged. Promises report it to every later leader, which
+//! does not serve until a quorum has persisted the greatest reported value.
 //!
-//! A round is promised to one node once, so a round has one leader; a leader never resumes a
-//! ballot after a restart. Therefore `(round, offset)` names one batch for ever, and replicas
-//! compare logs by nothing but the list of their rounds ([`RoundStart`]).
+//! A round is promised to one node once, so a round has one leader; a leader never resumes a ballot
+//! after a restart. Therefore `(round, offset)` uniquely identifies a batch, and replicas compare
+//! logs by their round histories alone ([`RoundStart`]).
 //!
 //! # The contract with the caller
 //!
 //! 1. **Drain** [`poll_output`](Replica::poll_output) after every input, before the next one: the
-//!    payload for an [`Output::Append`] is the payload that came beside the message, or belongs to
-//!    the proposals, just handed in (or a suffix of it).
+//!    payload of an [`Output::Append`] is the payload of the message or the proposals that were
+//!    just passed in, or a suffix of it.
 //! 2. **Writes are one ordered stream.** [`Vow`](Output::Vow), [`Append`](Output::Append),
 //!    [`Truncate`](Output::Truncate) and [`RestartLog`](Output::RestartLog) become durable in the
-//!    order of their [`WriteId`]s: no write may be durable while an earlier one is not. Appends in
-//!    a row may be written and synced together; between a log write and a promise, in either order,
-//!    the first has to be synced before the second starts. Reporting in order is not enough: a
-//!    promise that is durable before the log it speaks for loses chosen batches in a crash.
+//!    order of their [`WriteId`]s: no write may be durable while an earlier one is not. Consecutive
+//!    appends may be written and synced together; between a log write and a promise, in either
+//!    order, the first has to be synced before the second starts. Reporting in order is not enough:
+//!    a promise that is durable before the log that it describes loses chosen batches in a crash.
 //! 3. **Report** [`handle_written`](Replica::handle_written) only after the sync returned Ok. One
 //!    report covers all earlier writes. A failed write or sync is never retried: end the
 //!    incarnation.
 //! 4. **Hold back** a [`Send`](Output::Send) until its `after` is written. Messages may otherwise
-//!    be lost, repeated and reordered at will, even across restarts.
-//! 5. **Durability mark.** Keep, durably, an end up to which the log is known to be synced. It
-//!    rises freely; only `Truncate` lowers it, and no later than the cut takes place. After a
-//!    restart, a readable log that ends below the mark has lost something to corruption:
-//!    [`Durable::faulty_end`] is the mark then. Such a replica never denies what it may have sworn.
-//! 6. **Reads** are answered with descriptors of whole batches from the own log, including appended
-//!    batches that are not synced yet.
+//!    be lost, duplicated and reordered arbitrarily, even across restarts.
+//! 5. **Durability mark.** Persist an offset up to which the log is known to be synced. It may be
+//!    raised at any time; only `Truncate` lowers it, and no later than the truncation itself. If
+//!    the readable log ends below the mark after a restart, batches were lost to corruption: set
+//!    [`Durable::faulty_end`] to the mark. The replica then reports the lost range as possibly
+//!    accepted.
+//! 6. **Reads** return descriptors of whole batches from the local log, including appended batches
+//!    that are not synced yet.
 //! 7. **Trim** the head of the log at a batch boundary at or below
-//!    [`decided_end`](Replica::decided_end), and tell [`handle_trimmed`](Replica::handle_trimmed).
-//!    A user-visible start in the middle of a batch is the runtime's own affair. What users are
-//!    told is deleted goes through [`handle_delete`](Replica::handle_delete) first.
+//!    [`decided_end`](Replica::decided_end), and call [`handle_trimmed`](Replica::handle_trimmed).
+//!    The runtime itself handles a log start offset in the middle of a batch. A deletion that
+//!    clients can observe goes through [`handle_delete`](Replica::handle_delete) first.
 //! 8. **Leader assignments.** Rounds are never reused, and a set changes through a
 //!    [joint](ReplicaSet::joint) one: the new set alone is assigned only after a leader of the
-//!    joint ballot was ready. A refused ballot is [stale](LeaderAssignmentError::Stale); assign a
-//!    higher round. Safety does not need the side that assigns leaders to be right about who is
-//!    alive.
-//! 9. **Ticks** repeat what went unanswered and measure the leader's contact with a quorum. The
+//!    joint ballot was ready. A rejected ballot is [stale](LeaderAssignmentError::Stale); assign a
+//!    higher round. Safety does not depend on accurate failure detection.
+//! 9. **Ticks** resend unacknowledged messages and measure the leader's contact with a quorum. The
 //!    core never reads a clock. If heartbeats per partition cost too much, set
 //!    [`heartbeat_ticks`](ReplicaConfig::heartbeat_ticks) to 0 and report contact between nodes by
 //!    [`handle_contact`](Replica::handle_contact).
@@ -96,10 +97,10 @@
 //! }
 //! ```
 //!
-//! A leader that stops leading leaves the outcome of undecided proposals open: they may be decided
+//! When a leader steps down, the outcome of its undecided proposals is unknown: they may be decided
 //! under a later ballot, at the same offsets. Report them as unknown, not as failed.
 //!
-//! # Words
+//! # Glossary
 //!
 //! | word | meaning |
 //! |---|---|
@@ -110,11 +111,11 @@
 //! | `*_end` | exclusive: first offset not accepted, not synced, not decided |
 //! | adopted end | end of a leader's log as it came out of phase 1 |
 //! | faulty | between a log's readable end and its durability mark: maybe accepted |
-//! | surely never accepted | what a promise says of everything beyond those |
-//! | observer | receives everything, votes on nothing |
+//! | surely never accepted | offsets beyond both the readable end and the durability mark |
+//! | observer | a replica that receives the log but does not vote |
 //! | learner | the part of every replica that learns what is decided |
 //!
-//! The pointers of one replica, asserted by [`check`](Replica::check) after every input:
+//! Invariants of one replica, asserted by [`check`](Replica::check) after every input:
 //!
 //! ```text
 //! log_start ≤ decided_end ≤ log_end < faulty_end (if any)     durable_end ≤ log_end
@@ -125,19 +126,21 @@
 //! # How it is tested
 //!
 //! * `cargo test -p synod-paxos`: every handler one message at a time; golden transcripts
-//!   (`SYNOD_REWRITE=1` writes them again); liars; random schedules of loss, repetition,
-//!   reordering, cuts, crashes, corruption, trimming and changes of replicas, which then heal and
-//!   have to make progress (`SYNOD_SEEDS=n` runs more of them, `SYNOD_SEED=n SYNOD_TRACE=1` one of
-//!   them); every planted bug is found by those within 1,000 seeds.
+//!   (`SYNOD_REWRITE=1` regenerates them); invalid messages; random schedules of loss, duplication,
+//!   reordering, network partitions, crashes, corruption, trimming and reassignments, after which
+//!   the cluster has to make progress (`SYNOD_SEEDS=n` runs more of them,
+//!   `SYNOD_SEED=n SYNOD_TRACE=1` one of them); every planted bug is found by those within 1,000
+//!   seeds.
 //! * `.ci/test slow model::`: exhaustive within bounds: three replicas, competing ballots, two
 //!   batches, loss, reordering, a crash, corruption. `model::large` has larger bounds.
 //!
 //! # Limits
 //!
-//! * A [`Promise`] carries the round history of the undecided tail: as long as the number of rounds
-//!   with data in it. A replica that kept no decided end sends that of its whole log.
-//! * What lies behind the first unreadable batch counts as faulty although it may be readable.
-//!   If several replicas are corrupt at different places, a candidate waits until the runtime has
+//! * A [`Promise`] contains the round history of the undecided tail, with one entry for each round
+//!   that has batches there. A replica that persisted no decided end sends the history of its whole
+//!   log.
+//! * Everything after the first unreadable batch counts as faulty although it may be readable. If
+//!   several replicas are corrupt at different places, a candidate waits until the runtime has
 //!   restored enough of their logs and begun new incarnations with them.
 //! * A candidate takes the missing suffix from one promiser; if that one dies in the middle, the
 //!   candidate gives up and another round has to be assigned.
@@ -176,7 +179,7 @@
 //! let mut replicas = nodes.map(|node| Replica::new(ReplicaConfig::new(node), Durable::default()));
 //! let mut network = VecDeque::new();
 //!
-//! // Does what a replica asks for. Writes are durable at once here, so no message has to wait.
+//! // Executes a replica's outputs. Writes are durable at once here, so no message has to wait.
 //! fn drain(replica: &mut Replica, network: &mut VecDeque<(NodeId, NodeId, Message)>) {
 //!     let from = replica.node();
 //!     while let Some(output) = replica.poll_output() {

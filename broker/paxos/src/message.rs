@@ -1,8 +1,8 @@
-//! What replicas say to each other: one struct per kind, one enum of all.
+//! Messages between replicas: one struct for each kind, and the enum of all kinds.
 //!
 //! Messages carry batch descriptors only. The runtime sends the payload of `[first.base, last.end)`
-//! beside every `Entries`, `Adopt` and `Accept`, and on receipt hands the message to the core with
-//! the payload at hand, for the [`Append`](crate::Output::Append) outputs that follow.
+//! beside every `Entries`, `Adopt` and `Accept`, and on receipt passes the message to the core and
+//! keeps the payload for the [`Append`](crate::Output::Append) outputs that follow.
 
 use crate::batch::MAX_OFFSET;
 use crate::{Ballot, Batch, RoundStart};
@@ -10,37 +10,37 @@ use crate::{Ballot, Batch, RoundStart};
 /// A message between replicas of one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Message {
-    /// Candidate → all: promise me this ballot.
+    /// Candidate → all: requests a promise for a ballot.
     Prepare(Prepare),
-    /// Replica → candidate: promised; this is what I hold.
+    /// Replica → candidate: promises the ballot and describes the replica's log.
     Promise(Promise),
-    /// Candidate → best promiser: give me the suffix I miss.
+    /// Candidate → best promiser: requests the missing log suffix.
     Read(Read),
-    /// Best promiser → candidate: a part of it.
+    /// Best promiser → candidate: a part of the requested suffix.
     Entries(Entries),
-    /// Leader → follower: make your log a prefix of mine, up to where I adopted it.
+    /// Leader → follower: makes the follower's log match the leader's up to the adopted end.
     Adopt(Adopt),
-    /// Follower → leader: that part of the adoption is here; send the next.
+    /// Follower → leader: acknowledges one part of an adoption.
     Copied(Copied),
     /// Leader → follower: phase 2, pipelined.
     Accept(Accept),
     /// Follower → leader: synced here up to this end, under this ballot.
     Accepted(Accepted),
-    /// Leader → follower: what is decided, when there is no `Accept` to carry it.
+    /// Leader → follower: the decided end, when there is no `Accept` to include it in.
     Decide(Decide),
-    /// Refusal: a higher ballot was promised, or this one was not promised yet.
+    /// Rejection: a higher ballot was promised, or this one was not promised yet.
     Nack(Nack),
-    /// Leader → voter: is this ballot still the highest that you promised?
+    /// Leader → voter: checks that the ballot is still the highest one promised.
     Confirm(Confirm),
-    /// Voter → leader: it is.
+    /// Voter → leader: the ballot is still the highest one promised.
     Confirmed(Confirmed),
     /// Leader → replica: everything before this offset is deleted.
     Delete(Delete),
-    /// Replica → leader: that is durable here.
+    /// Replica → leader: the deleted end is durable on the sender.
     Deleted(Deleted),
-    /// Adding replica → any replica: give me what is decided behind my log.
+    /// Adding replica → any replica: requests decided batches after the sender's log end.
     Learn(Learn),
-    /// Replica → adding replica: a part of it.
+    /// Replica → adding replica: a part of the requested batches.
     Learned(Learned),
 }
 
@@ -88,14 +88,14 @@ pub struct Prepare {
     pub accepted_ballot: Ballot,
     /// The end of the candidate's own log.
     pub accepted_end: u64,
-    /// Up to where the candidate knows the log to be decided. The promise leaves out round history
-    /// that both sides know to be decided.
+    /// The candidate's decided end. The promise leaves out round history that both sides know to be
+    /// decided.
     pub decided_end: u64,
 }
 
 /// Phase 1b. Sent only after the persisted promise *and* every earlier write are synced.
 ///
-/// It answers for each part of the log: `[log_start, durable_end)` is *accepted* (or decided);
+/// It classifies every offset of the log: `[log_start, durable_end)` is *accepted* (or decided);
 /// `[durable_end, faulty_end)` is *faulty*, maybe accepted; everything at and after the greater of
 /// the two was *surely never accepted*.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -108,18 +108,18 @@ pub struct Promise {
     pub log_start: u64,
     /// First offset not accepted and readable here.
     pub durable_end: u64,
-    /// End of what was durable here once and cannot be read any more. `None` = nothing is lost.
+    /// End of the range that was durable on the sender and is now unreadable, if there is one.
     pub faulty_end: Option<u64>,
-    /// Up to where the sender knows the log to be decided.
+    /// The sender's decided end.
     pub decided_end: u64,
-    /// Everything before it is deleted, as far as that is durable at the sender.
+    /// The sender's durable deleted end.
     pub deleted_end: u64,
     /// Round history from the lesser of the two decided ends on, oldest first.
     pub rounds: Vec<RoundStart>,
 }
 
 impl Promise {
-    /// Whether the promise can be true at all.
+    /// Whether the fields are consistent with each other.
     pub(crate) fn is_valid(&self) -> bool {
         self.accepted_ballot <= self.ballot
             && self.log_start <= self.decided_end
@@ -136,11 +136,11 @@ pub struct Read {
     pub ballot: Ballot,
     /// First offset wanted.
     pub from: u64,
-    /// First offset not wanted.
+    /// Exclusive end of the requested range.
     pub end: u64,
 }
 
-/// Answers [`Read`] with whole batches, perhaps not all of them.
+/// Response to [`Read`] with whole batches, perhaps not all of them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Entries {
     /// The candidate's ballot.
@@ -151,7 +151,7 @@ pub struct Entries {
     pub batches: Vec<Batch>,
 }
 
-/// Brings a follower's log to the leader's log as adopted in phase 1, in one or more parts.
+/// Makes a follower's log match the leader's log as adopted in phase 1, in one or more parts.
 ///
 /// Self-validating: a follower applies it only where its own log provably equals the leader's
 /// below `from`, so lost, repeated and reordered parts are harmless.
@@ -163,18 +163,18 @@ pub struct Adopt {
     pub log_start: u64,
     /// Base of the first batch, or the end of the adoption if there is none.
     pub from: u64,
-    /// Round of the leader's batch that ends at `from`; if the leader has forgotten that, of the
-    /// one that begins there. A follower whose own batch ending there is of this round holds the
-    /// leader's log below `from`.
+    /// Round of the leader's batch that ends at `from`; if the leader has trimmed that batch, of
+    /// the one that begins there. A follower whose own batch ending there is of this round holds
+    /// the leader's log below `from`.
     pub prev_round: Option<u32>,
     /// The follower's log ends before, or differs at, the leader's log start: restart it there.
     pub restart: bool,
     /// Contiguous batches. The payload travels beside the message.
     pub batches: Vec<Batch>,
-    /// End of the leader's log as adopted: a follower notes its acceptance once it is there, and
-    /// cuts what it holds beyond.
+    /// End of the leader's adopted log. A follower that reaches it truncates any later batches and
+    /// records its acceptance.
     pub adopted_end: u64,
-    /// Up to where the leader knows the log to be decided.
+    /// The leader's decided end.
     pub decided_end: u64,
 }
 
@@ -183,11 +183,11 @@ pub struct Adopt {
 pub struct Copied {
     /// The leader's ballot.
     pub ballot: Ballot,
-    /// End of what equals the leader's log and is synced here.
+    /// End of the synced prefix that matches the leader's log.
     pub end: u64,
 }
 
-/// Phase 2a. Contiguous with the follower's log, or refused.
+/// Phase 2a. Rejected unless it is contiguous with the follower's log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Accept {
     /// The leader's ballot.
@@ -196,7 +196,7 @@ pub struct Accept {
     pub base: u64,
     /// Contiguous batches. The payload travels beside the message.
     pub batches: Vec<Batch>,
-    /// Up to where the leader knows the log to be decided.
+    /// The leader's decided end.
     pub decided_end: u64,
 }
 
@@ -207,31 +207,31 @@ pub struct Accepted {
     pub ballot: Ballot,
     /// First offset not known to be synced here.
     pub durable_end: u64,
-    /// Set when something was refused or announced that begins beyond this end of the log: the
-    /// leader goes on from here.
+    /// The follower's log end, set if an `Accept` or `Decide` showed that batches after it were
+    /// lost. The leader resends from this offset.
     pub gap: Option<u64>,
 }
 
-/// Tells what is decided; also the leader's probe for a follower that fell silent.
+/// Announces the decided end. Also the leader's probe for an unresponsive follower.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Decide {
     /// The leader's ballot.
     pub ballot: Ballot,
     /// End of what the leader has sent to this follower.
     pub sent_end: u64,
-    /// Up to where the leader knows the log to be decided.
+    /// The leader's decided end.
     pub decided_end: u64,
-    /// Whether the follower is to answer even if it misses nothing.
+    /// Whether the follower must respond even if it has no gap.
     pub probe: bool,
 }
 
-/// Refusal of a message of `ballot`.
+/// Rejection of a message sent under `ballot`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Nack {
-    /// The refused ballot.
+    /// The rejected ballot.
     pub ballot: Ballot,
-    /// What the sender has promised. Higher than `ballot`: the sender of that is superseded.
-    /// Lower: it has to prepare the sender of this first.
+    /// The ballot that the sender has promised. If it is higher than `ballot`, the receiver is
+    /// superseded. If it is lower, the receiver has to send a `Prepare` first.
     pub promised: Ballot,
 }
 
@@ -240,20 +240,20 @@ pub struct Nack {
 pub struct Confirm {
     /// The leader's ballot.
     pub ballot: Ballot,
-    /// How often the leader has asked under this ballot.
+    /// Sequence number of this leadership check within the ballot.
     pub number: u64,
 }
 
-/// When the sender handled that [`Confirm`], it had promised nothing higher.
+/// Response to [`Confirm`]: the sender had promised no higher ballot when it handled the request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Confirmed {
     /// The leader's ballot.
     pub ballot: Ballot,
-    /// The number of the question.
+    /// The number from the `Confirm`.
     pub number: u64,
 }
 
-/// Tells how much is deleted for good. Says nothing about the receiver's log, which may end before.
+/// Announces the deleted end. The receiver's log may end before it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Delete {
     /// The leader's ballot.
@@ -262,40 +262,40 @@ pub struct Delete {
     pub end: u64,
 }
 
-/// The sender has promised nothing higher, and durably knows of the deletion: whoever leads after
-/// the receiver hears of it from the sender, or from another one of a quorum.
+/// Response to [`Delete`]: the sender has persisted the deleted end and promised no higher ballot.
+/// Once a quorum has sent this, every later leader learns of the deletion from a promise.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Deleted {
     /// The leader's ballot.
     pub ballot: Ballot,
-    /// First offset that is not known to be deleted, durably.
+    /// The sender's durable deleted end.
     pub end: u64,
 }
 
 /// Asks for decided batches.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Learn {
-    /// What the sender has promised. Only a replica that has promised the same answers.
+    /// The sender's promised ballot. Only a replica that has promised the same ballot responds.
     pub ballot: Ballot,
     /// The end of the sender's log.
     pub from: u64,
-    /// Most bytes wanted, exceeded by at most one batch.
+    /// Maximum bytes to return, exceeded by at most one batch.
     pub max_size: u64,
 }
 
-/// Answers [`Learn`].
+/// Response to [`Learn`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Learned {
-    /// The ballot of the question.
+    /// The ballot from the `Learn`.
     pub ballot: Ballot,
     /// Base of the first batch.
     pub from: u64,
     /// As [`Adopt::prev_round`].
     pub prev_round: Option<u32>,
-    /// The sender's log begins at `from`, behind what was asked for.
+    /// The sender's log starts at `from`, which is after the requested offset.
     pub restart: bool,
     /// Contiguous decided batches. The payload travels beside the message.
     pub batches: Vec<Batch>,
-    /// The sender has no more to give.
+    /// The sender has no more decided batches.
     pub is_all: bool,
 }

@@ -1,4 +1,4 @@
-//! What the core asks its runtime to do.
+//! Outputs: the actions that the core requests from its runtime.
 
 use std::fmt;
 
@@ -25,10 +25,10 @@ impl fmt::Display for ReadId {
     }
 }
 
-/// What a replica is doing as a proposer.
+/// A replica's role as a proposer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Role {
-    /// It follows whoever leads.
+    /// Follows the current leader.
     Follower,
     /// It runs phase 1 of its ballot.
     Candidate,
@@ -42,8 +42,7 @@ pub enum Role {
     },
 }
 
-/// One thing for the runtime to do. Outputs are done in the order in which they are polled, as far
-/// as the variants say so.
+/// An action for the runtime. Outputs are executed in polling order where a variant requires it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Output {
     /// Ordered write: make the promise durable in the journal.
@@ -55,16 +54,16 @@ pub enum Output {
         /// The ballot under which the whole log is accepted.
         accepted_ballot: Ballot,
     },
-    /// Ordered write: append to the log. On a follower the payload stands beside the message just
-    /// handled; on a leader it belongs to the proposal just made.
+    /// Ordered write: append to the log. The payload is that of the message (on a follower) or the
+    /// proposal (on a leader) that was just handled.
     Append {
         /// Place in the write stream.
         write: WriteId,
         /// Contiguous batches, the first of them at the end of the log.
         batches: Vec<Batch>,
     },
-    /// Ordered write: cut the log at `end`, zero and sync what was cut, and lower the durability
-    /// mark to `end`. The only output that lowers a mark.
+    /// Ordered write: truncate the log at `end`, zero and sync the removed range, and lower the
+    /// durability mark to `end`. The only output that lowers a mark.
     Truncate {
         /// Place in the write stream.
         write: WriteId,
@@ -82,16 +81,16 @@ pub enum Output {
     Send {
         /// The receiver; never this replica itself.
         to: NodeId,
-        /// What to send. Payload goes beside it.
+        /// The message. The runtime sends the payload alongside it.
         message: Message,
         /// The write the message waits for. All earlier writes are synced then, too.
         after: Option<WriteId>,
     },
-    /// Read batch descriptors (not payload) of whole batches from the own log, beginning with the
+    /// Read batch descriptors (not payload) of whole batches from the local log, beginning with the
     /// one at `from`, ending at or before `end`; at least one, then as many as fit `max_size`
     /// bytes. Sees every earlier `Append`, synced or not.
     Read {
-        /// Hand it back with the answer.
+        /// The id to pass back with the result.
         read: ReadId,
         /// Base of the first batch.
         from: u64,
@@ -105,17 +104,17 @@ pub enum Output {
         /// The decided end.
         end: u64,
     },
-    /// Everything before `end` is deleted for good. Make that durable, in any order with the
+    /// Everything before `end` is permanently deleted. Persist that, in any order relative to the
     /// writes, and report it by [`Replica::handle_deleted`](crate::Replica::handle_deleted).
     Delete {
         /// Greater with each output. It may lie inside a batch, or beyond this replica's log.
         end: u64,
     },
-    /// The replica took another role.
+    /// The replica's role or ballot changed.
     RoleChanged {
         /// The new role.
         role: Role,
-        /// The ballot it is about: the own one of a candidate or leader, else the promised one.
+        /// The own ballot of a candidate or leader, or the promised ballot of a follower.
         ballot: Ballot,
     },
 }

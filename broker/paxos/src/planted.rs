@@ -1,20 +1,20 @@
-//! Known ways to get this wrong, for the simulators to plant. Without the feature `planted-bugs`
-//! nothing here can be switched on, and the compiler drops every branch that asks.
+//! Deliberate bugs for the simulators to find. Without the feature `planted-bugs` none can be
+//! enabled, and the compiler removes the branches that test for them.
 
 #![cfg_attr(not(feature = "planted-bugs"), allow(dead_code, unreachable_pub))]
 
 /// A bug to plant, by `ReplicaConfig::bug`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PlantedBug {
-    /// Accepted leaves before the append is synced.
+    /// Accepted is sent before the append is synced.
     AckBeforeSync,
-    /// A Promise message leaves before the promise is synced.
+    /// A Promise message is sent before the promise is synced.
     PromiseNotSynced,
     /// What was accepted under older ballots counts towards the decided end.
     OldBallotCounted,
-    /// The acceptance of an adopted log is noted before the log is written.
+    /// The acceptance of an adopted log is recorded before the log is written.
     AdoptNotesFirst,
-    /// Adopt cuts the log at its starting point even where the entries match.
+    /// Adopt truncates the log at its starting point even where the entries match.
     TruncateMatching,
     /// One vote less than a majority suffices.
     MajorityMinusOne,
@@ -24,20 +24,20 @@ pub enum PlantedBug {
     StaleDecided,
     /// A round is promised again to another node.
     RoundPromisedTwice,
-    /// A restarted replica takes up the ballot it led.
+    /// A restarted replica resumes the ballot that it led.
     ResumeBallot,
-    /// A long adoption is noted with its first part.
+    /// A multi-part adoption is recorded as accepted after its first part.
     AdoptNotesEarly,
-    /// What is faulty is taken for never accepted.
+    /// A faulty range is reported as never accepted.
     FaultyDenied,
-    /// A candidate replaces a silent source by any log.
+    /// A candidate replaces an unresponsive source without checking that the new one is safe.
     AnySourceWillDo,
-    /// What the leader has deleted counts as deleted before any other replica knows of it.
+    /// A deletion completes when only the leader has persisted it.
     DeletedByLeaderAlone,
 }
 
 impl PlantedBug {
-    /// Every bug there is.
+    /// All planted bugs.
     pub const ALL: [PlantedBug; 14] = [
         PlantedBug::AckBeforeSync,
         PlantedBug::PromiseNotSynced,

@@ -4,13 +4,12 @@
 //!   start ≤ decided_end ≤ end < faulty_end (if any)
 //! ```
 //!
-//! All of them speak of the log as it is when every write issued so far is done; what of it is
-//! synced already is the write stream's matter.
+//! The pointers include every write issued so far. The write stream tracks which writes are synced.
 
 use crate::history::RoundHistory;
 use crate::{Batch, Durable};
 
-/// An unbroken run of batches `[start, end)`, known by its ends and its round history.
+/// A contiguous range of batches `[start, end)`, described by its offsets and its round history.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct PrefixLog {
     start: u64,
@@ -82,7 +81,7 @@ impl PrefixLog {
         }
     }
 
-    /// Cuts a diverging suffix. What was faulty behind it is overruled with it.
+    /// Truncates a diverging suffix, and discards the faulty range after it.
     pub(crate) fn truncate(&mut self, end: u64) {
         assert!(self.decided_end <= end && end <= self.end, "truncation of decided offsets");
         self.end = end;
@@ -94,7 +93,7 @@ impl PrefixLog {
     pub(crate) fn restart(&mut self, at: u64) {
         assert!(at >= self.decided_end, "restart below decided offsets");
         if self.end > at {
-            // Whatever was faulty stood on a suffix that diverges.
+            // The faulty range followed a diverging suffix, so it is discarded too.
             self.faulty_end = None;
         }
         self.faulty_end = self.faulty_end.filter(|faulty_end| *faulty_end > at);
@@ -104,12 +103,12 @@ impl PrefixLog {
         self.history.clear();
     }
 
-    /// Gives up the claim that something beyond the end may have been accepted.
+    /// Clears the faulty range: offsets beyond the end no longer count as possibly accepted.
     pub(crate) fn forget_faulty(&mut self) {
         self.faulty_end = None;
     }
 
-    /// Learns that everything before `end` is decided; true if that is news.
+    /// Advances the decided end to `end`, at most to the log end. Returns whether it moved.
     pub(crate) fn decide(&mut self, end: u64) -> bool {
         let end = end.min(self.end);
         let news = end > self.decided_end;
@@ -131,7 +130,7 @@ impl PrefixLog {
         assert!(self.start <= self.decided_end, "log start beyond decided end");
         assert!(self.decided_end <= self.end, "decided end beyond log end");
         let is_behind = |faulty_end| faulty_end > self.end;
-        assert!(self.faulty_end.is_none_or(is_behind), "what is faulty lies behind the end");
+        assert!(self.faulty_end.is_none_or(is_behind), "faulty end not beyond log end");
         self.history.check(self.end);
     }
 }

@@ -1,4 +1,4 @@
-//! One replica: the entry points, and who does what with a message.
+//! The replica's entry points and message dispatch.
 
 use std::ops::Range;
 
@@ -12,20 +12,20 @@ use crate::{
 
 /// Proposer, acceptor and learner of one partition on one node.
 ///
-/// A pure, synchronous state machine: `handle_*` takes what happened, [`poll_output`] yields what
-/// to do. The crate's front page has the contract with the caller and the main loop.
+/// A pure, synchronous state machine: `handle_*` methods take inputs, [`poll_output`] yields the
+/// actions to perform. The crate documentation has the contract with the caller and the main loop.
 ///
 /// [`poll_output`]: Replica::poll_output
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Replica {
     core: Core,
     proposer: Proposer,
-    /// The role last told to the runtime.
+    /// The role and ballot last reported to the runtime.
     told: (Role, Ballot),
 }
 
 impl Replica {
-    /// Begins an incarnation from what recovery found. It follows; nothing is sent before the
+    /// Starts an incarnation as a follower, from the recovered state. Nothing is sent before the
     /// first input.
     pub fn new(config: ReplicaConfig, durable: Durable) -> Replica {
         let core = Core::new(config, &durable);
@@ -37,7 +37,7 @@ impl Replica {
 
     // ---- inputs ------------------------------------------------------------------------------
 
-    /// Takes a message of a peer. Old, repeated and reordered messages are harmless.
+    /// Handles a message from a peer. Stale, duplicated and reordered messages are harmless.
     ///
     /// # Errors
     /// [`InputError`] if the message is malformed or contradicts what is decided here; the replica
@@ -62,7 +62,7 @@ impl Replica {
             | Message::Delete(_)
             | Message::Decide(_) => self.handle_demand(from, message),
             Message::Learn(message) => {
-                // Until then the ballot's own node does not know how much is decided.
+                // A candidate or leader does not know the decided end until it is ready.
                 let is_ready = matches!(self.role(), Role::Leader { ready: true, .. });
                 if is_ready || self.core.follows() {
                     self.core.handle_learn(from, &message);
@@ -75,8 +75,8 @@ impl Replica {
         result
     }
 
-    /// Takes a leader assignment: run phase 1 of `ballot` with `set`. Repeating the assignment of
-    /// the ballot at work changes nothing.
+    /// Handles a leader assignment by running phase 1 of `ballot` with `set`. Repeating the
+    /// assignment of the current ballot has no effect.
     ///
     /// # Errors
     /// [`LeaderAssignmentError`] if the ballot is not this node's, or not above what it has
@@ -107,7 +107,7 @@ impl Replica {
     /// which ballot: for a caller that has to reserve space for their payload first.
     ///
     /// # Errors
-    /// The refusal that it would return.
+    /// The error that `handle_propose` would return.
     pub fn check_propose(&self, count: usize) -> Result<Ballot, ProposeError> {
         let Proposer::Phase2(phase) = &self.proposer else {
             return Err(ProposeError::NotLeader { hint: self.leader_hint() });
@@ -116,9 +116,9 @@ impl Replica {
         Ok(self.ballot())
     }
 
-    /// Appends batches to the log, in order, all or none, and begins to have them chosen. The
-    /// answer is the range of offsets they take; they are decided when
-    /// [`decided_end`](Replica::decided_end) reaches its end *while this ballot still leads*.
+    /// Appends batches to the log, in order, all or none, and starts to replicate them. Returns
+    /// their offset range. They are decided when [`decided_end`](Replica::decided_end) reaches its
+    /// end *while this ballot still leads*.
     ///
     /// # Errors
     /// [`ProposeError`]: nothing was appended.
@@ -134,12 +134,12 @@ impl Replica {
         Ok(range)
     }
 
-    /// Asks the voters whether this ballot still leads. Once [`confirmed`](Replica::confirmed)
-    /// reaches the answer, nobody else had decided anything at the moment of this call: what was
-    /// decided anywhere by then is decided here.
+    /// Starts a leadership check and returns its number. Once [`confirmed`](Replica::confirmed)
+    /// reaches that number, every batch that was decided on any replica at the time of this call is
+    /// decided on this one.
     ///
     /// # Errors
-    /// [`ProposeError`] from one that does not lead, or is not ready.
+    /// [`ProposeError`] if this replica is not the leader, or is not ready.
     pub fn handle_confirm(&mut self) -> Result<u64, ProposeError> {
         let Proposer::Phase2(phase) = &mut self.proposer else {
             return Err(ProposeError::NotLeader { hint: self.leader_hint() });
@@ -149,15 +149,15 @@ impl Replica {
         Ok(number)
     }
 
-    /// Begins to have everything before `end` deleted for good. Once
+    /// Starts to permanently delete the records before `end`. Once
     /// [`deleted_end`](Replica::deleted_end) reaches it, *while this ballot still leads*, no later
-    /// leader serves any of that; until then it may or may not come to pass.
+    /// leader serves them. Until then the outcome is unknown.
     ///
     /// # Errors
-    /// [`ProposeError`] from one that does not lead, or is not ready.
+    /// [`ProposeError`] if this replica is not the leader, or is not ready.
     ///
     /// # Panics
-    /// If `end` lies beyond what is decided.
+    /// If `end` is beyond the decided end.
     pub fn handle_delete(&mut self, end: u64) -> Result<(), ProposeError> {
         assert!(end <= self.core.log.decided_end(), "deletion beyond what is decided");
         let Proposer::Phase2(phase) = &mut self.proposer else {
@@ -168,7 +168,7 @@ impl Replica {
         Ok(())
     }
 
-    /// An [`Output::Delete`] up to `end` is durable, and with it all before.
+    /// Reports that the [`Output::Delete`] up to `end` is durable. This covers all earlier ones.
     pub fn handle_deleted(&mut self, end: u64) {
         let end = end.min(self.core.deleted_end);
         if end <= self.core.deleted_durable_end {
@@ -185,7 +185,7 @@ impl Replica {
         self.finish();
     }
 
-    /// Every write up to and including `write` is synced.
+    /// Reports that every write up to and including `write` is synced.
     ///
     /// # Panics
     /// If that write was never issued.
@@ -211,8 +211,8 @@ impl Replica {
         self.finish();
     }
 
-    /// Answers an [`Output::Read`]: whole batches beginning with the one at the offset asked for.
-    /// An empty answer means that it cannot be read now. Answers to forgotten reads are harmless.
+    /// Delivers the result of an [`Output::Read`]: whole batches starting at the requested offset.
+    /// An empty result means that the range cannot be read now. Stale results are ignored.
     ///
     /// # Errors
     /// [`InputError::MalformedBatches`] if they do not begin there or are not contiguous.
@@ -236,8 +236,9 @@ impl Replica {
         result
     }
 
-    /// From now on this replica gets the log by [`Replica::handle_learn`] and not from its leader,
-    /// until it has all of it; or no longer. One that leads or has lost something does not begin.
+    /// Enables or disables learning, in which the replica catches up by [`Replica::handle_learn`]
+    /// instead of being fed by its leader. Learning ends when it has caught up. Only a follower
+    /// without a faulty range can start it.
     pub fn set_learning(&mut self, is_learning: bool) {
         self.core.is_learning =
             is_learning && self.role() == Role::Follower && self.faulty_end().is_none();
@@ -248,7 +249,7 @@ impl Replica {
         self.core.is_learning
     }
 
-    /// Asks another replica for about so many bytes of what is decided behind the own log.
+    /// Requests about `max_size` bytes of decided batches after the log end from `source`.
     pub fn handle_learn(&mut self, source: NodeId, max_size: u64) {
         let learn = crate::Learn { ballot: self.core.promised, from: self.log_end(), max_size };
         self.core.send(source, Message::Learn(learn));
@@ -258,7 +259,7 @@ impl Replica {
     /// end.
     ///
     /// # Panics
-    /// If that lies beyond what is decided.
+    /// If `start` is beyond the decided end.
     pub fn handle_trimmed(&mut self, start: u64) {
         self.core.log.trim(start);
         self.finish();
@@ -272,7 +273,7 @@ impl Replica {
         }
     }
 
-    /// A tick passed: repeats what went unanswered and measures the leader's quorum.
+    /// Advances time by one tick: resends unacknowledged messages and checks the leader's quorum.
     pub fn handle_tick(&mut self) {
         self.core.tick += 1;
         self.core.has_reported = false;
@@ -287,8 +288,8 @@ impl Replica {
         self.finish();
     }
 
-    /// A leader asks its followers where they are, in case one has lost something. For a runtime
-    /// that does not leave this to [`ReplicaConfig::heartbeat_ticks`].
+    /// Makes a leader probe its followers, to detect lost batches. For a runtime that does not
+    /// leave this to [`ReplicaConfig::heartbeat_ticks`].
     pub fn handle_probe(&mut self) {
         if let Proposer::Phase2(phase) = &mut self.proposer {
             phase.probe(&mut self.core);
@@ -296,9 +297,9 @@ impl Replica {
         self.finish();
     }
 
-    /// Whether a tick has nothing to repeat. Until the next input, the runtime may then leave out
-    /// ticks, as long as it hears from all followers by other means, and has them probed. It may
-    /// name followers that are down, if it resumes the ticks when it hears from one of them.
+    /// Whether a tick would have nothing to resend. The runtime may then skip ticks until the next
+    /// input, provided that it monitors the followers by other means and has them probed. Followers
+    /// for which `is_down` holds are ignored; the runtime must resume ticks when one returns.
     pub fn is_quiescent(&self, is_down: impl Fn(NodeId) -> bool) -> bool {
         let core = &self.core;
         let is_at_rest = !core.has_output() && !core.has_reported && !core.is_learning;
@@ -309,13 +310,13 @@ impl Replica {
         }
     }
 
-    /// The next thing to do, in order; `None` when there is nothing until the next input. Drain it
-    /// after every input.
+    /// Returns the next action, in order; `None` when there is nothing until the next input. Drain
+    /// it after every input.
     pub fn poll_output(&mut self) -> Option<Output> {
         self.core.poll_output()
     }
 
-    /// Whether [`Replica::poll_output`] has anything to give.
+    /// Whether [`Replica::poll_output`] would return an output.
     pub fn has_output(&self) -> bool {
         self.core.has_output()
     }
@@ -327,7 +328,7 @@ impl Replica {
 
     // ---- dispatch ----------------------------------------------------------------------------
 
-    /// A candidate's or leader's message, for the acceptor.
+    /// Dispatches a candidate's or leader's message to the acceptor.
     fn handle_demand(&mut self, from: NodeId, message: Message) -> Result<(), InputError> {
         let ballot = message.ballot();
         if ballot.node != from || ballot.round == 0 {
@@ -364,11 +365,11 @@ impl Replica {
             | Message::Deleted(_)
             | Message::Learn(_)
             | Message::Learned(_)
-            | Message::Nack(_) => unreachable!("others take these"),
+            | Message::Nack(_) => unreachable!("not a message for the acceptor"),
         }
     }
 
-    /// A follower's message, for the proposer. Anything about another ballot is old news.
+    /// Dispatches a follower's response to the proposer. Ignores responses for other ballots.
     fn handle_answer(&mut self, from: NodeId, message: Message) -> Result<(), InputError> {
         if self.proposer.ballot() != Some(message.ballot()) {
             return Ok(());
@@ -376,8 +377,8 @@ impl Replica {
         if let Message::Nack(nack) = &message
             && nack.promised.round >= nack.ballot.round
         {
-            // Refused for another node's ballot of the same round, it is one vote less; refused
-            // for a higher round, it is superseded.
+            // A promise to another node in the same round only costs one vote. A promise in a
+            // higher round supersedes this ballot.
             if nack.promised.round > nack.ballot.round {
                 self.core.superseding = nack.promised;
                 self.step_down();
@@ -418,7 +419,7 @@ impl Replica {
         Ok(())
     }
 
-    /// From phase 1 to phase 2, when the best log is adopted.
+    /// Applies the outcome of a phase 1 step: waits, steps down or starts phase 2.
     fn conclude(&mut self, outcome: Outcome) {
         match outcome {
             Outcome::Waiting => return,
@@ -436,20 +437,20 @@ impl Replica {
         self.core.drop_follower_reads();
     }
 
-    /// Ends every input: tells a changed role and asserts the invariants.
+    /// Runs after every input: reports a role change and asserts the invariants.
     fn finish(&mut self) {
         let now = (self.role(), self.ballot());
         if now != self.told {
             let rises = now.1 >= self.told.1 || self.core.config.has_planted();
-            assert!(rises, "ballots only rise");
+            assert!(rises, "the ballot decreased");
             self.told = now;
             self.core.emit(Output::RoleChanged { role: now.0, ballot: now.1 });
         }
         self.check();
     }
 
-    /// Asserts every relation between the pointers that must hold between inputs. Cheap enough to
-    /// run after each of them, which it does by itself.
+    /// Asserts the invariants that hold between inputs. It is cheap, and runs automatically after
+    /// each input.
     ///
     /// # Panics
     /// If the replica's state is impossible: a bug in this crate or memory corruption.
@@ -474,17 +475,17 @@ impl Replica {
         self.core.node()
     }
 
-    /// What it does as a proposer.
+    /// The replica's current role.
     pub fn role(&self) -> Role {
         self.proposer.role()
     }
 
-    /// The ballot it leads or stands for, else the one it promised.
+    /// The own ballot of a leader or candidate, or the promised ballot of a follower.
     pub fn ballot(&self) -> Ballot {
         self.proposer.ballot().unwrap_or(self.core.promised)
     }
 
-    /// What it was made with.
+    /// The replica's configuration.
     pub fn config(&self) -> &ReplicaConfig {
         &self.core.config
     }
@@ -519,9 +520,9 @@ impl Replica {
         self.core.log.decided_end()
     }
 
-    /// Everything before this offset is deleted, and the log may be trimmed up to it where it
-    /// reaches so far: on a leader what a quorum durably knows of, else what this replica was told.
-    /// Whoever is [ready](Role::Leader) to lead serves nothing before it.
+    /// Offset before which all records are deleted and may be trimmed; it can exceed the log end.
+    /// On a leader it is the value that a quorum has persisted, otherwise the greatest value
+    /// received. A [ready](Role::Leader) leader serves nothing before it.
     pub fn deleted_end(&self) -> u64 {
         match &self.proposer {
             Proposer::Phase2(phase) => phase.deleted_end(),
@@ -529,20 +530,20 @@ impl Replica {
         }
     }
 
-    /// The end of what was durable here once and cannot be read; `None` = nothing is lost.
+    /// End of the range that was durable and is now unreadable; `None` if nothing was lost.
     pub fn faulty_end(&self) -> Option<u64> {
         self.core.log.faulty_end()
     }
 
-    /// Who most likely leads: the node of the highest ballot heard of, if that is not a ballot of
-    /// its own that it no longer pursues.
+    /// The most likely leader: the node of the highest known ballot, unless that is a ballot that
+    /// this replica has abandoned.
     pub fn leader_hint(&self) -> Option<NodeId> {
         let highest = self.core.promised.max(self.core.superseding);
         let given_up = highest.node == self.node() && self.proposer.ballot().is_none();
         (highest != Ballot::ZERO && !given_up).then_some(highest.node)
     }
 
-    /// The replica set of the ballot it leads or stands for.
+    /// The replica set of a leader's or candidate's ballot; `None` on a follower.
     pub fn replica_set(&self) -> Option<&ReplicaSet> {
         match &self.proposer {
             Proposer::Idle => None,
@@ -560,8 +561,8 @@ impl Replica {
         }
     }
 
-    /// Somebody may read from followers for so many ticks: until then a leader tells them at once
-    /// what is decided.
+    /// Makes a leader send the decided end immediately for the next `ticks` ticks, because clients
+    /// may be reading from followers.
     pub fn handle_readers(&mut self, ticks: u64) {
         self.core.eager_until = self.core.tick.saturating_add(ticks);
     }
@@ -574,7 +575,7 @@ impl Replica {
         }
     }
 
-    /// Those whose promise a candidate holds; empty for anyone else.
+    /// The nodes that have promised this candidate's ballot; empty in other roles.
     pub fn promisers(&self) -> Vec<NodeId> {
         match &self.proposer {
             Proposer::Phase1(phase) => phase.promises().collect(),

@@ -1,4 +1,4 @@
-//! Who votes, and what makes a quorum.
+//! Replica sets and quorums.
 
 use crate::NodeId;
 use crate::config::MAX_VOTERS;
@@ -6,7 +6,7 @@ use crate::config::MAX_VOTERS;
 /// The replicas of one partition, as carried by a ballot.
 ///
 /// While replicas are being changed the set is *joint*: it names the new voters and the old ones,
-/// and every quorum needs a majority of both. Observers receive everything and vote on nothing.
+/// and every quorum needs a majority of both. Observers receive the log but do not vote.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ReplicaSet {
     voters: Vec<NodeId>,
@@ -23,8 +23,8 @@ impl ReplicaSet {
         ReplicaSet::joint(voters, &[])
     }
 
-    /// A set under change: majorities of `voters` *and* of `old_voters` are needed. Without old
-    /// voters it is a plain set.
+    /// A joint set for a reassignment: majorities of `voters` *and* of `old_voters` are needed.
+    /// Without old voters it is a plain set.
     ///
     /// # Panics
     /// As [`ReplicaSet::new`].
@@ -84,8 +84,8 @@ impl ReplicaSet {
         self.sides().all(|side| side.iter().filter(|node| has(**node)).count() >= majority(side))
     }
 
-    /// Whether the nodes for which `has` holds leave no majority among the others, on either side:
-    /// so neither a quorum of this set nor one of the old or the new voters alone.
+    /// Whether the nodes for which `has` holds block every quorum: the remaining nodes are a
+    /// majority of neither the old nor the new voters.
     pub fn is_blocking(&self, has: impl Fn(NodeId) -> bool) -> bool {
         let others = |side: &[NodeId]| side.iter().filter(|node| !has(**node)).count();
         self.sides().all(|side| others(side) < majority(side))
@@ -146,8 +146,8 @@ mod tests {
             let quorums: Vec<u32> =
                 (0..1 << n).filter(|mask| set.is_quorum(in_mask(*mask))).collect();
             for a in &quorums {
-                assert!(a.count_ones() * 2 > n, "{a:b} of {n} is no majority");
-                assert!(quorums.iter().all(|b| a & b != 0), "quorums of {n} miss each other");
+                assert!(a.count_ones() * 2 > n, "{a:b} of {n} is not a majority");
+                assert!(quorums.iter().all(|b| a & b != 0), "quorums of {n} do not intersect");
             }
             let majorities = (0..1_u32 << n).filter(|mask| mask.count_ones() * 2 > n).count();
             assert_eq!(quorums.len(), majorities);
@@ -158,10 +158,10 @@ mod tests {
         }
     }
 
-    /// Every joint quorum meets every quorum of the old set alone and of the new set alone: for
-    /// all pairs of sets over five nodes.
+    /// Every joint quorum intersects every quorum of the old set alone and of the new set alone:
+    /// for all pairs of sets over five nodes.
     #[test]
-    fn joint_quorums_meet_both_sides() {
+    fn joint_quorum_is_a_quorum_of_both_the_old_and_the_new_voters() {
         let subsets: Vec<Vec<NodeId>> = (1..1_u32 << 5)
             .map(|mask| (0..5).filter(|i| mask & (1 << i) != 0).map(NodeId).collect())
             .collect();
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn surely_never_accepted_needs_two_of_three_and_three_of_five() {
+    fn blocking_a_quorum_needs_two_of_three_or_three_of_five() {
         assert!(!set(&[0, 1, 2]).is_blocking(in_mask(0b001)));
         assert!(set(&[0, 1, 2]).is_blocking(in_mask(0b011)));
         assert!(!set(&[0, 1, 2, 3, 4]).is_blocking(in_mask(0b00011)));
@@ -212,9 +212,9 @@ mod tests {
         assert!(set(&[0]).is_blocking(in_mask(0b1)));
     }
 
-    /// What was chosen before a change began needed the old voters alone.
+    /// Before the reassignment began, the old voters alone could choose a batch.
     #[test]
-    fn a_joint_set_is_blocked_on_both_sides_or_not_at_all() {
+    fn blocking_a_joint_set_requires_blocking_both_sides() {
         let joint = ReplicaSet::joint(&nodes(&[3, 4, 5]), &nodes(&[0, 1, 2]));
         assert!(!joint.is_blocking(in_mask(0b111_000)), "a majority of the old voters is left");
         assert!(!joint.is_blocking(in_mask(0b000_111)), "a majority of the new voters is left");
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn members_and_observers() {
+    fn members_are_listed_once_and_voters_are_not_observers() {
         let set = ReplicaSet::joint(&nodes(&[1, 2, 3]), &nodes(&[2, 3, 4]))
             .with_observers(&nodes(&[3, 5, 5]));
         assert_eq!(set.members().collect::<Vec<_>>(), nodes(&[1, 2, 3, 4, 5]));
@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "named twice")]
-    fn a_voter_counts_once() {
+    fn duplicate_voter_panics() {
         set(&[1, 1]);
     }
 }

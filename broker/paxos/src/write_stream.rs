@@ -1,4 +1,4 @@
-//! The ordered stream of a replica's writes, and what of it is durable.
+//! The ordered stream of a replica's writes, and its durable prefix.
 //!
 //! Persisted promises and log writes of one partition form *one* stream: the runtime makes them
 //! durable in the order of their ids, and a crash loses some suffix of those not yet reported as
@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use crate::{Ballot, WriteId};
 
-/// What the disk holds for sure.
+/// The state that is known to be durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Synced {
     pub(crate) promised: Ballot,
@@ -45,7 +45,7 @@ impl WriteStream {
         WriteId(self.issued)
     }
 
-    /// Notes that everything up to `write` is synced. Late reports are harmless.
+    /// Records that everything up to `write` is synced. Late reports are harmless.
     pub(crate) fn complete(&mut self, write: WriteId) {
         assert!(write.0 <= self.issued, "a write completed that was never issued");
         while self.written < write.0 {
@@ -83,7 +83,7 @@ impl WriteStream {
 
     pub(crate) fn check(&self) {
         let unwritten = self.issued - self.written;
-        assert_eq!(self.pending.len() as u64, unwritten, "an unwritten write has an effect");
+        assert_eq!(self.pending.len() as u64, unwritten, "wrong number of pending effects");
     }
 }
 
@@ -129,7 +129,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "never issued")]
-    fn a_write_from_nowhere_is_a_bug_of_the_runtime() {
+    fn completing_an_unissued_write_panics() {
         stream().complete(WriteId(1));
     }
 }

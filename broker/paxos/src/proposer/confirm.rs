@@ -1,11 +1,11 @@
-//! Whether a leader still leads, for answers that rest on what it holds as decided.
+//! Leadership checks, for linearizable reads of the leader's decided state.
 
 use super::phase2::Phase2;
 use crate::core::Core;
 use crate::{Confirm, Confirmed, Message, NodeId, ProposeError};
 
 impl Phase2 {
-    /// Asks all voters; the answers come with [`Phase2::confirmed`].
+    /// Sends `Confirm` to all voters. Returns the number to compare with [`Phase2::confirmed`].
     pub(crate) fn confirm(&mut self, core: &mut Core) -> Result<u64, ProposeError> {
         if !self.is_ready() {
             return Err(ProposeError::NotReady);
@@ -15,7 +15,7 @@ impl Phase2 {
         Ok(self.asked)
     }
 
-    /// The latest question that a quorum has confirmed, this leader included.
+    /// Number of the latest check that a quorum has confirmed, counting this leader.
     pub(crate) fn confirmed(&self, core: &Core) -> u64 {
         let node = core.node();
         let of = |voter| match voter == node {
@@ -28,11 +28,11 @@ impl Phase2 {
     pub(crate) fn handle_confirmed(&mut self, core: &Core, from: NodeId, message: &Confirmed) {
         let Some(progress) = self.followers.get_mut(&from) else { return };
         progress.heard_tick = core.tick;
-        // Nobody can confirm what was never asked.
+        // A follower cannot confirm a check that was not sent yet.
         progress.confirmed = progress.confirmed.max(message.number.min(self.asked));
     }
 
-    /// Asks those again whose answer did not come.
+    /// Sends the latest check to the voters that have not confirmed it, unless a quorum has.
     pub(super) fn ask_unconfirmed(&self, core: &mut Core) {
         if self.confirmed(core) == self.asked {
             return;

@@ -1,11 +1,10 @@
-//! Deleting the head of the log for good: what a quorum durably knows to be deleted, no later
-//! leader serves.
+//! Permanent deletion of the log's head. Once a quorum has persisted a deleted end, no later leader
+//! serves records below it.
 //!
-//! How much is deleted only ever grows. A replica notes it durably and says so to the leader that
-//! it has promised; its next promise tells it to the next candidate. Quorums intersect, so a
-//! candidate hears of everything that a leader before it could call deleted. It takes the greatest
-//! over, and is ready only once a quorum has that, too: so nothing comes back that it has shown as
-//! deleted.
+//! The deleted end only grows. A replica persists it, acknowledges it to the leader that it has
+//! promised, and reports it in its next promise. Quorums intersect, so a candidate learns of every
+//! deletion that an earlier leader completed. It adopts the greatest deleted end and is ready only
+//! once a quorum has persisted that too, so records that it shows as deleted never reappear.
 
 use super::phase2::Phase2;
 use super::progress::Stage;
@@ -25,7 +24,7 @@ impl Phase2 {
         Ok(())
     }
 
-    /// Somebody, perhaps this leader, durably knows of more: counts how much a quorum does.
+    /// Recomputes the deleted end that a quorum has persisted, after one replica's has advanced.
     pub(crate) fn advance_deleted(&mut self, core: &mut Core) {
         let node = core.node();
         let of = |voter| match voter == node {
@@ -43,12 +42,12 @@ impl Phase2 {
     pub(crate) fn handle_deleted(&mut self, core: &mut Core, from: NodeId, message: &Deleted) {
         let Some(progress) = self.followers.get_mut(&from) else { return };
         progress.heard_tick = core.tick;
-        // Nobody can know more than it was told, by this leader or by one that this one heard of.
+        // A follower's deleted end counts only up to the one that this leader knows of.
         progress.deleted_end = progress.deleted_end.max(message.end.min(core.deleted_end));
         self.advance_deleted(core);
     }
 
-    /// Tells those that did not say that they know it.
+    /// Sends `Delete` to the prepared followers that have not acknowledged the deleted end.
     pub(super) fn tell_deleted(&self, core: &mut Core) {
         let (ballot, end) = (self.ballot, core.deleted_end);
         for (node, progress) in &self.followers {

@@ -1,4 +1,4 @@
-//! Feeding followers: the adopted log first, proposals after, as far as their windows take them.
+//! Replication to followers: the adopted log, then proposals, within each flow-control window.
 
 use super::phase2::Phase2;
 use super::progress::Stage;
@@ -9,17 +9,17 @@ use crate::{
 };
 
 impl Phase2 {
-    /// Where an adoption ends now: the log may have been trimmed beyond the adopted end since.
+    /// End offset of an adoption: the adopted end, or the log start if trimming has passed it.
     pub(super) fn adoption_end(&self, core: &Core) -> u64 {
         self.adopted_end.max(core.log.start())
     }
 
-    /// Plans how the promiser's log becomes a prefix of the own one.
+    /// Finds the offset from which to send the adopted log to a follower that has promised.
     pub(super) fn begin_adoption(&mut self, core: &mut Core, node: NodeId, promise: &Promise) {
         let adopted_end = self.adoption_end(core);
         let Some(progress) = self.followers.get_mut(&node) else { return };
         let log = &core.log;
-        // The own log holds everything decided anywhere, so everything decided there.
+        // The leader's log has every decided batch, so it matches the follower's decided prefix.
         let common = log
             .history()
             .divergence(log.end(), &promise.rounds, promise.durable_end)
@@ -43,7 +43,7 @@ impl Phase2 {
         }
     }
 
-    /// Sends a follower what it lacks, as far as its window takes it.
+    /// Sends a follower the batches that it lacks, until its window is full.
     pub(super) fn pump(&mut self, core: &mut Core, node: NodeId) {
         let adopted_end = self.adoption_end(core);
         while let Some(progress) = self.followers.get_mut(&node) {
@@ -71,7 +71,7 @@ impl Phase2 {
                 Stage::Accepting => {
                     let batches = self.next_remembered(&core.config, node, window_left);
                     if batches.first().is_none_or(|batch| batch.base != next) {
-                        // It says that it ends inside a batch: nothing follows that.
+                        // The follower reported an end inside a batch, so no batch can follow it.
                         return;
                     }
                     self.send_batches(core, node, batches);
@@ -81,7 +81,7 @@ impl Phase2 {
         self.tell_decided(core, node);
     }
 
-    /// The next remembered batches for a follower: as many as fit, and at least one.
+    /// The next cached batches for a follower: as many as fit, and at least one.
     fn next_remembered(
         &self,
         config: &ReplicaConfig,
@@ -102,15 +102,15 @@ impl Phase2 {
         batches
     }
 
-    /// Sends the batches at the follower's next offset, as its stage demands.
+    /// Sends batches from the follower's next offset, in an `Adopt` or `Accept` by its stage.
     fn send_batches(&mut self, core: &mut Core, node: NodeId, batches: Vec<Batch>) {
         let adopted_end = self.adoption_end(core);
         let Some(progress) = self.followers.get_mut(&node) else { return };
         let decided_end = core.log.decided_end();
         let from = progress.next;
-        assert!(batches.first().is_none_or(|batch| batch.base == from), "what is next is sent");
-        // Below the log start the round may be forgotten. A follower whose log ends in the round
-        // that goes on at the start has that round's log up to there, just the same.
+        assert!(batches.first().is_none_or(|batch| batch.base == from), "not the next batch");
+        // The round before the log start may be unknown, so fall back to the round at the start. A
+        // follower whose log ends in that round also matches the leader's log up to there.
         let history = core.log.history();
         let prev_round = history.round_before(from).or_else(|| history.round_at(from));
         progress.sent(&batches);
@@ -139,10 +139,10 @@ impl Phase2 {
         core.send(node, message);
     }
 
-    /// Tells a follower what is decided if no Accept is about to, unless that can wait.
+    /// Sends `Decide` to an idle follower with a stale decided end, unless it can be sent lazily.
     pub(super) fn tell_decided(&mut self, core: &mut Core, node: NodeId) {
         let Some(progress) = self.followers.get(&node) else { return };
-        // The producers of the previous leader wait there until the adopted log is decided.
+        // Produce requests on the previous leader wait until the adopted log is decided.
         let is_awaited = progress.told_decided_end < self.adopted_end || !core.decides_lazily();
         if progress.lacks_news(core.log.decided_end()) && is_awaited {
             self.send_decide(core, node, false);
@@ -162,7 +162,7 @@ impl Phase2 {
         core.send(node, Message::Decide(decide));
     }
 
-    /// Descriptors read from the own log for a follower that lags.
+    /// Handles the descriptors that were read from the log for a lagging follower.
     pub(crate) fn handle_read(
         &mut self,
         core: &mut Core,
@@ -208,7 +208,7 @@ mod tests {
     const OTHER: NodeId = NodeId(2);
     const BALLOT: Ballot = Ballot::new(1, ME);
 
-    /// Offsets that the next accepts hold.
+    /// Drains the outputs and returns the offset range of each `Accept`.
     fn sent(replica: &mut Replica) -> Vec<(u64, u64)> {
         let outputs = std::iter::from_fn(|| replica.poll_output());
         let accepts = outputs.filter_map(|output| match output {
@@ -246,7 +246,7 @@ mod tests {
         replica.handle_propose(&[proposal, proposal]).expect("a ready leader");
         assert_eq!(sent(&mut replica), [(0, 6)]);
         for inside in [1, 4] {
-            replica.handle_message(OTHER, accepted(inside)).expect("not refused");
+            replica.handle_message(OTHER, accepted(inside)).expect("not rejected");
             assert_eq!(sent(&mut replica), []);
         }
         replica.handle_message(OTHER, accepted(3)).expect("valid");

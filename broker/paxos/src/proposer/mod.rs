@@ -14,14 +14,14 @@ pub use progress::FollowerStatus;
 
 use crate::{Ballot, Role};
 
-/// What a replica does as a proposer.
+/// The proposer's state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Proposer {
-    /// Nothing: it follows.
+    /// Not proposing: the replica is a follower.
     Idle,
-    /// It gathers promises and adopts the best log.
+    /// Candidate: gathers promises and adopts the best log.
     Phase1(Phase1),
-    /// It leads.
+    /// Leader.
     Phase2(Phase2),
 }
 

@@ -1,4 +1,4 @@
-//! Phase 1: gather promises, choose the best log, make it one's own.
+//! Phase 1: gather promises, choose the best log and adopt it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,15 +9,15 @@ use crate::{
     WriteId,
 };
 
-/// What became of a candidate's step.
+/// The result of one step of a candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// Something is still missing.
+    /// Promises or batches are still missing.
     Waiting,
-    /// The best log is the own log now, and its acceptance is on its way to the disk.
+    /// The local log now equals the best log, and the write of its acceptance is issued.
     Adopted,
-    /// The source of the missing suffix was silent for the check-quorum time, and nobody can do
-    /// without it. Another round may do better.
+    /// The source of the missing suffix did not respond for the check-quorum time, and no other
+    /// replica can replace it. Another round may succeed.
     GivenUp,
 }
 
@@ -33,9 +33,9 @@ pub(crate) struct Phase1 {
     ballot: Ballot,
     set: ReplicaSet,
     promise_write: WriteId,
-    /// The latest promise of every member, observers' included; those do not count.
+    /// The latest promise of every member. Those of observers do not count towards a quorum.
     promises: BTreeMap<NodeId, Promise>,
-    /// Set once the best log is chosen; the choice stands for this ballot, unless the source dies.
+    /// Set once the best log is chosen. Changes only if the source stops responding.
     source: Option<Source>,
     /// Earlier sources that did not answer.
     silent: BTreeSet<NodeId>,
@@ -43,12 +43,12 @@ pub(crate) struct Phase1 {
 }
 
 impl Phase1 {
-    /// Persists its own promise for the ballot and asks every replica for one. The requests wait
-    /// until the own promise is durable: so a replica that lost it in a crash has told nobody of
-    /// the ballot, and one that kept it never takes the ballot up again.
+    /// Persists the candidate's own promise and sends `Prepare` to every replica once that is
+    /// durable. After a crash, either no peer has seen the ballot, or the persisted promise
+    /// prevents the replica from using it again.
     pub(crate) fn start(core: &mut Core, ballot: Ballot, set: ReplicaSet) -> Phase1 {
-        assert_eq!(ballot.node, core.node(), "a replica stands for itself");
-        assert!(set.is_voter(ballot.node), "a candidate votes");
+        assert_eq!(ballot.node, core.node(), "the ballot belongs to another node");
+        assert!(set.is_voter(ballot.node), "the candidate is not a voter");
         core.promised = ballot;
         core.has_reported = false;
         let promise_write = core.write_promise();
@@ -81,8 +81,8 @@ impl Phase1 {
         self.promises.keys().copied()
     }
 
-    /// Asks those that have not promised, and until the best log is chosen also those whose log was
-    /// faulty: it may have been repaired since.
+    /// Sends `Prepare` to the members that have not promised. Until the best log is chosen, also
+    /// sends it to those with a faulty log, which may have been repaired since.
     fn prepare_silent(&mut self, core: &mut Core, after: Option<WriteId>) {
         let may_improve = |it: &Promise| it.faulty_end.is_some() && self.source.is_none();
         for node in self.set.members() {
@@ -93,7 +93,7 @@ impl Phase1 {
         }
     }
 
-    /// A write completed: perhaps the own promise.
+    /// Counts the candidate's own promise once its write has completed.
     pub(crate) fn handle_written(&mut self, core: &mut Core) -> Outcome {
         let node = core.node();
         if self.promises.contains_key(&node) || !core.writes.is_written(self.promise_write) {
@@ -117,7 +117,7 @@ impl Phase1 {
         self.choose(core)
     }
 
-    /// Once a quorum has promised: picks the best log and begins to make it the own one.
+    /// Picks the best log and starts to adopt it, once a quorum has promised.
     fn choose(&mut self, core: &mut Core) -> Outcome {
         if self.source.is_some() || !self.promises.contains_key(&core.node()) {
             return Outcome::Waiting;
@@ -132,9 +132,9 @@ impl Phase1 {
         self.go_on(core)
     }
 
-    /// The promiser whose log is to be adopted, or `None` while that cannot be known: of the latest
-    /// accepted ballot whose logs surely hold everything chosen. While nothing is faulty that is
-    /// the latest ballot of all.
+    /// The promiser whose log to adopt, or `None` if that cannot be determined yet. Picks the
+    /// highest accepted ballot whose longest log provably contains every chosen batch. Without
+    /// faulty ranges, that is simply the highest accepted ballot.
     fn best(&self, core: &Core) -> Option<NodeId> {
         let mut quorum = self.set.is_quorum(|node| self.promises.contains_key(&node));
         if core.planted(PlantedBug::MajorityMinusOne) {
@@ -148,42 +148,43 @@ impl Phase1 {
         let (ballot, end) =
             latest_first.find_map(|ballot| Some((ballot, self.safe_end(core, ballot)?)))?;
         if end < core.log.decided_end() {
-            // The best log holds everything decided anywhere. Somebody broke a promise, or lost a
-            // disk and kept the name: this ballot must not lead.
+            // The best log must contain every decided batch. A replica broke a promise, or lost its
+            // disk and kept its node id, so this ballot must not lead.
             return None;
         }
-        // The own log, if it is among the best, saves the copying.
+        // Prefer the local log in a tie, to avoid copying.
         let own = core.node();
         let is_best = |it: &Promise| it.accepted_ballot == ballot && it.durable_end == end;
         let best = self.votes().filter(|(_, promise)| is_best(promise));
         best.map(|(node, _)| *node).min_by_key(|node| (*node != own, *node))
     }
 
-    /// Where the longest log accepted under `ballot` ends, if it surely holds everything chosen, or
-    /// still to be chosen, under any ballot before the own one.
+    /// The end of the longest log accepted under `ballot`, if that log provably contains every
+    /// batch that is or can still be chosen under a ballot lower than the candidate's.
     ///
-    /// What rests on promises: whoever promised accepts nothing under those ballots any more. A
-    /// promiser's log (with what it cannot read of it, up to its claimed end) holds all that was
-    /// chosen under ballots before its accepted one, and what it accepted under that one itself: it
-    /// cut only what a later leader's log, which holds the same, proved wrong. So,
+    /// A promiser accepts nothing more under those ballots. Its log, including any faulty range,
+    /// contains every batch chosen under ballots before its accepted ballot, and the batches that
+    /// it accepted under that ballot. It has only truncated batches that conflicted with a later
+    /// leader's log, which also contains every chosen batch. A set of promisers is *blocking* if
+    /// the other voters cannot form a quorum. Therefore:
     ///
-    /// * *later ballots*: nothing is chosen under them if those that never accepted under one leave
-    ///   no quorum;
-    /// * *this ballot*: nothing beyond the end is chosen under it if those that claim nothing there
-    ///   or never accepted under it leave no quorum;
-    /// * *earlier ballots*: all that was chosen under them stands in each whole log of this ballot.
-    ///   Where every log of it lost a part, those that claim nothing beyond the end have to leave
-    ///   no quorum: what they accepted under any ballot ends before.
+    /// * *later ballots*: nothing is chosen under them if the promisers that never accepted under
+    ///   one are blocking;
+    /// * *this ballot*: nothing beyond the end is chosen under it if the promisers that claim
+    ///   nothing there or never accepted under it are blocking;
+    /// * *earlier ballots*: each intact log of this ballot contains every batch chosen under them.
+    ///   If no such log is intact, the promisers that claim nothing beyond the end must be
+    ///   blocking: they accepted nothing there under any ballot.
     fn safe_end(&self, core: &Core, ballot: Ballot) -> Option<u64> {
         let end = self.logs(ballot).map(|(_, promise)| promise.durable_end).max()?;
         self.is_safe_end(core, ballot, end).then_some(end)
     }
 
-    /// The same for any beginning of that log.
+    /// Whether the prefix up to `end` of a log of `ballot` is safe to adopt; see `safe_end`.
     fn is_safe_end(&self, core: &Core, ballot: Ballot, end: u64) -> bool {
         let is_whole = |it: &Promise| it.faulty_end.is_none() && it.durable_end <= end;
         let is_whole = self.logs(ballot).any(|(_, promise)| is_whole(promise));
-        // Silence denies nothing.
+        // A voter that has not promised may have accepted anything.
         let silent = core.planted(PlantedBug::MajorityMinusOne);
         let blocks = |never: &dyn Fn(&Promise) -> bool| {
             self.set.is_blocking(|node| self.promises.get(&node).map_or(silent, never))
@@ -203,7 +204,7 @@ impl Phase1 {
         self.promises.iter().filter(|(node, _)| self.set.is_voter(**node))
     }
 
-    /// A part of the missing suffix. Parts that do not fit are repetitions and ignored.
+    /// Handles a part of the missing suffix. Ignores duplicates, which do not start at the log end.
     pub(crate) fn handle_entries(
         &mut self,
         core: &mut Core,
@@ -225,7 +226,7 @@ impl Phase1 {
         Ok(self.go_on(core))
     }
 
-    /// Finishes if the own log reaches as far as the source's, else asks for more.
+    /// Finishes if the local log reaches as far as the source's, else asks for more.
     fn go_on(&mut self, core: &mut Core) -> Outcome {
         let Some(source) = &self.source else { return Outcome::Waiting };
         if core.log.end() < source.end {
@@ -237,13 +238,13 @@ impl Phase1 {
         core.note_accepted();
         let decided_end = self.promises.values().map(|promise| promise.decided_end).max();
         core.decide(decided_end.unwrap_or(0));
-        // All that was ever deleted was decided, so the log holds it or what follows.
+        // Only decided records are deleted, so the adopted log reaches the deleted end.
         let deleted_end = self.promises.values().map(|promise| promise.deleted_end).max();
         core.delete(deleted_end.unwrap_or(0).min(core.log.end()));
         Outcome::Adopted
     }
 
-    /// Repeats what went unanswered.
+    /// Resends unacknowledged messages, and replaces or gives up on an unresponsive source.
     pub(crate) fn handle_tick(&mut self, core: &mut Core) -> Outcome {
         let resend_ticks = u64::from(core.config.resend_ticks.max(1));
         if !core.tick.is_multiple_of(resend_ticks) {
@@ -259,7 +260,7 @@ impl Phase1 {
         if idle_ticks >= u64::from(core.config.check_quorum_ticks) {
             return Outcome::GivenUp;
         }
-        // The request was repeated by then.
+        // After two intervals, the `Read` has been resent at least once.
         if idle_ticks >= 2 * resend_ticks
             && let Some(other) = self.another_source(core)
         {
@@ -269,12 +270,12 @@ impl Phase1 {
         self.go_on(core)
     }
 
-    /// Who can stand in for a silent source: a leader that dies right after its promise must not
-    /// take its successor's candidacy with it.
+    /// Finds a replacement for an unresponsive source, so that an old leader that crashes right
+    /// after its promise does not make its successor's candidacy fail.
     ///
-    /// Logs accepted under one ballot are beginnings of the longest, and so is the own one since it
-    /// was matched with the source's. Any that surely holds everything chosen will do; the longest
-    /// keeps most of what was not.
+    /// All logs accepted under one ballot are prefixes of the longest one, and so is the local log
+    /// after `match_source`. Any of them that provably contains every chosen batch is safe. The
+    /// longest is preferred because it keeps the most unchosen batches.
     fn another_source(&self, core: &Core) -> Option<Source> {
         let silent = self.source.as_ref()?.node;
         let ballot = self.promises.get(&silent)?.accepted_ballot;
@@ -291,19 +292,19 @@ impl Phase1 {
     }
 
     pub(crate) fn check(&self, core: &Core) {
-        assert_eq!(self.ballot, core.promised, "a candidate has promised nothing higher");
-        assert!(core.accepted_ballot < self.ballot, "whoever has adopted a log leads");
-        assert!(self.active_tick <= core.tick, "ticks only rise");
+        assert_eq!(self.ballot, core.promised, "the candidate has promised another ballot");
+        assert!(core.accepted_ballot < self.ballot, "still a candidate after adopting a log");
+        assert!(self.active_tick <= core.tick, "activity tick is in the future");
         let has_own = self.promises.contains_key(&core.node());
         assert!(
             !has_own || core.writes.is_written(self.promise_write),
-            "the own promise is durable"
+            "own promise is not durable"
         );
         let Some(source) = &self.source else { return };
-        assert!(has_own, "the own promise comes before the choice");
-        assert!(self.promises.contains_key(&source.node), "a source has promised");
-        assert!(!self.silent.contains(&source.node), "a silent source is not asked again");
-        assert!(core.log.end() < source.end, "a source has what is missing");
+        assert!(has_own, "source chosen before the candidate's own promise");
+        assert!(self.promises.contains_key(&source.node), "the source has not promised");
+        assert!(!self.silent.contains(&source.node), "an unresponsive source was chosen again");
+        assert!(core.log.end() < source.end, "the source has no missing batches");
     }
 }
 
@@ -321,10 +322,10 @@ fn claimed_end(promise: &Promise) -> u64 {
     promise.durable_end.max(promise.faulty_end.unwrap_or(0))
 }
 
-/// Cuts the own log to what it has in common with the log of the best promiser.
+/// Truncates the local log to its common prefix with the best promiser's log.
 fn match_source(core: &mut Core, source: &Promise) {
     let log = &core.log;
-    // The best log holds everything decided anywhere, so everything decided here.
+    // The best log has every decided batch, so it matches the local decided prefix.
     let common = log
         .history()
         .divergence(log.end(), &source.rounds, source.durable_end)

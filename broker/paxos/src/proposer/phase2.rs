@@ -1,5 +1,5 @@
-//! Phase 2: lead. Bring every follower to the adopted log, pipeline proposals, learn what is
-//! decided.
+//! Phase 2: the leader replicates the adopted log, pipelines proposals and advances the decided
+//! end.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -24,9 +24,9 @@ pub(crate) struct Phase2 {
     ready: bool,
     /// A quorum was heard from within the check-quorum time.
     quorum: bool,
-    /// A quorum durably knows that everything before this offset is deleted.
+    /// The deleted end that a quorum has persisted.
     pub(super) deleted_end: u64,
-    /// How often the voters were asked whether this ballot still leads.
+    /// Number of leadership checks started under this ballot.
     pub(super) asked: u64,
     pub(super) tail: Tail,
     pub(super) followers: BTreeMap<NodeId, Progress>,
@@ -35,14 +35,14 @@ pub(crate) struct Phase2 {
 }
 
 impl Phase2 {
-    /// Begins to lead: the own log is the adopted log, its acceptance on the way to the disk.
+    /// Starts leading. The local log is the adopted log; its acceptance may not be synced yet.
     pub(crate) fn start(
         core: &mut Core,
         set: ReplicaSet,
         promises: BTreeMap<NodeId, Promise>,
     ) -> Phase2 {
         let promised = set.is_quorum(|voter| promises.contains_key(&voter));
-        assert!(promised || core.config.has_planted(), "a leader has the promises of a quorum");
+        assert!(promised || core.config.has_planted(), "leading without a quorum of promises");
         let node = core.node();
         let nodes: Vec<NodeId> = set.members().filter(|member| *member != node).collect();
         let followers = nodes.iter().map(|member| (*member, Progress::new(core.tick))).collect();
@@ -94,7 +94,7 @@ impl Phase2 {
 
     // ---- proposals ---------------------------------------------------------------------------
 
-    /// Whether that many more proposals would be taken.
+    /// Checks whether `count` more batches can be proposed.
     pub(crate) fn check_propose(&self, core: &Core, count: usize) -> Result<(), ProposeError> {
         if !self.ready {
             return Err(ProposeError::NotReady);
@@ -141,14 +141,14 @@ impl Phase2 {
         Ok(base..end)
     }
 
-    // ---- answers -----------------------------------------------------------------------------
+    // ---- responses ------------------------------------------------------------------------------
 
-    /// A write completed: perhaps the own acceptance grew.
+    /// Handles a completed write, which may advance the leader's own durable end.
     pub(crate) fn handle_written(&mut self, core: &mut Core) {
         self.advance(core);
     }
 
-    /// A promise that came after the quorum was complete, or from a follower that lost its way.
+    /// Handles a follower's promise: from phase 1, late, or sent to report a log mismatch.
     pub(crate) fn handle_promise(&mut self, core: &mut Core, from: NodeId, promise: &Promise) {
         let Some(progress) = self.followers.get_mut(&from) else { return };
         progress.heard_tick = core.tick;
@@ -159,7 +159,7 @@ impl Phase2 {
         let Some(progress) = self.followers.get_mut(&from) else { return };
         let accepted = promise.accepted_ballot == self.ballot;
         match progress.match_end {
-            // It was told once that it accepted: this is old news, or it lost unsynced writes.
+            // The follower has accepted before: the promise is stale, or it lost unsynced writes.
             Some(_) if accepted => progress.rewind(promise.durable_end.min(progress.next)),
             Some(_) => return,
             None if accepted && promise.durable_end >= self.adopted_end => {
@@ -199,7 +199,7 @@ impl Phase2 {
             }
             progress.accepted(message.durable_end);
         } else {
-            // It lost a part of what it adopted to corruption, and gets it again.
+            // The follower lost part of the adopted log to corruption, and receives it again.
             progress.arrived(message.durable_end);
         }
         if let Some(gap) = message.gap.filter(|gap| *gap < progress.next) {
@@ -210,7 +210,7 @@ impl Phase2 {
         Ok(())
     }
 
-    /// The follower does not know the ballot (any more): prepare it first.
+    /// Sends `Prepare` to a follower that reports that it has not promised this ballot.
     pub(crate) fn handle_unpromised(&mut self, core: &mut Core, from: NodeId) {
         let Some(progress) = self.followers.get_mut(&from) else { return };
         progress.heard_tick = core.tick;
@@ -229,7 +229,7 @@ impl Phase2 {
 
     // ---- learning ----------------------------------------------------------------------------
 
-    /// Counts what is accepted under this ballot, and only that.
+    /// Advances the decided end, counting only acceptances under this ballot.
     pub(super) fn advance(&mut self, core: &mut Core) {
         let node = core.node();
         let synced = core.writes.synced();
@@ -248,7 +248,7 @@ impl Phase2 {
             quorum_end = ends[at];
         }
         let Some(end) = quorum_end else { return };
-        assert!(end <= core.log.end(), "what is decided was appended");
+        assert!(end <= core.log.end(), "quorum end beyond log end");
         if !self.ready && self.deleted_end < core.deleted_end {
             return;
         }
@@ -294,7 +294,7 @@ impl Phase2 {
         }
     }
 
-    /// Repeats what went unanswered, and probes.
+    /// Resends unacknowledged messages to a follower, and probes it when due.
     fn tick_follower(&mut self, core: &mut Core, node: NodeId) {
         let Some(progress) = self.followers.get_mut(&node) else { return };
         let idle_ticks = core.tick - progress.active_tick;
@@ -302,7 +302,7 @@ impl Phase2 {
         let heartbeat = heartbeat(core);
         if progress.match_end.is_none() {
             if resend {
-                // Its promise will tell where it stands now.
+                // The follower's promise will report the current state of its log.
                 progress.active_tick = core.tick;
                 let prepare = prepare(core, self.ballot);
                 core.send(node, Message::Prepare(prepare));
@@ -333,7 +333,7 @@ impl Phase2 {
         }
     }
 
-    /// Whether all is decided, and every follower that is not down has it all and was told so.
+    /// Whether the whole log is decided, and every live follower has it and the decided end.
     pub(crate) fn is_quiescent(&self, core: &Core, is_down: impl Fn(NodeId) -> bool) -> bool {
         let end = core.log.end();
         let has_all = |it: &Progress| {
@@ -353,21 +353,21 @@ impl Phase2 {
         assert_eq!(self.ballot, core.promised, "a superseded leader leads");
         assert_eq!(self.ballot, core.accepted_ballot, "a leader leads a log it did not adopt");
         let (log_end, decided_end) = (core.log.end(), core.log.decided_end());
-        assert!(self.adopted_end <= log_end, "the adopted log stays");
+        assert!(self.adopted_end <= log_end, "the adopted log was truncated");
         let is_decided = decided_end >= self.adopted_end;
-        assert!(is_decided || !self.ready, "the adopted log of a ready leader is decided");
-        assert!(core.log.faulty_end().is_none(), "a leader has all that it accepted");
+        assert!(is_decided || !self.ready, "ready before the adopted log is decided");
+        assert!(core.log.faulty_end().is_none(), "the leader's log has a faulty range");
         let proposed = core.log.history().last_round() == self.ballot.round;
         assert_eq!(proposed, log_end > self.adopted_end, "only proposals follow the adopted log");
-        assert!(self.deleted_end <= core.deleted_end, "what is deleted was asked for");
+        assert!(self.deleted_end <= core.deleted_end, "quorum's deleted end beyond the leader's");
         self.tail.check(log_end, decided_end);
         for (node, progress) in &self.followers {
             progress.check(self.adopted_end, log_end);
             progress.check_heard(core.tick, decided_end);
-            assert!(progress.confirmed <= self.asked, "what is confirmed was asked");
-            assert!(progress.deleted_end <= core.deleted_end, "a follower deletes what it is told");
+            assert!(progress.confirmed <= self.asked, "confirmed a check that was never sent");
+            assert!(progress.deleted_end <= core.deleted_end, "follower's deleted end is too high");
             let is_known = |read| core.is_reading(read, Reader::Follower { node: *node });
-            assert!(progress.reading.is_none_or(is_known), "a read that is awaited is in flight");
+            assert!(progress.reading.is_none_or(is_known), "waiting for an unknown read");
         }
     }
 }

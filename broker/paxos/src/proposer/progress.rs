@@ -1,10 +1,10 @@
-//! How far a follower is, as its leader sees it. Pure bookkeeping.
+//! The leader's bookkeeping of each follower's replication progress.
 
 use std::collections::VecDeque;
 
 use crate::{Batch, ReadId, ReplicaConfig};
 
-/// What the leader is doing about a follower.
+/// The replication stage of a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Stage {
     /// Waiting for its promise.
@@ -14,14 +14,14 @@ pub(crate) enum Stage {
         /// Its log has to begin again at the leader's log start.
         restart: bool,
     },
-    /// Sending it proposals, trusting that the adoption arrives first.
+    /// Sending it proposals, without waiting for it to acknowledge the adoption.
     Accepting,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Progress {
     pub(crate) stage: Stage,
-    /// Up to where the follower has accepted *under the leader's ballot*, synced. `None` until it
+    /// End that the follower has accepted and synced *under the leader's ballot*. `None` until it
     /// has accepted the adopted log.
     pub(crate) match_end: Option<u64>,
     /// Next offset to send.
@@ -32,7 +32,7 @@ pub(crate) struct Progress {
     pub(crate) told_decided_end: u64,
     /// The latest leadership check that it confirmed.
     pub(crate) confirmed: u64,
-    /// First offset that it does not durably know to be deleted, as it said.
+    /// The durable deleted end that it has reported.
     pub(crate) deleted_end: u64,
     /// Tick at which it was last heard from.
     pub(crate) heard_tick: u64,
@@ -60,7 +60,7 @@ impl Progress {
         }
     }
 
-    /// How many bytes the window still takes; 0 = wait. An empty window takes any batch.
+    /// Free bytes in the window; 0 if it is full. An empty window admits a batch of any size.
     pub(crate) fn window_left(&self, config: &ReplicaConfig) -> u64 {
         if self.inflight.len() >= config.window_batch_count as usize {
             return 0;
@@ -68,7 +68,7 @@ impl Progress {
         config.window_size.saturating_sub(self.inflight_size)
     }
 
-    /// How many more batches the window takes.
+    /// Number of batches that still fit in the window; at least 1.
     pub(crate) fn window_count(&self, config: &ReplicaConfig) -> usize {
         (config.window_batch_count as usize).saturating_sub(self.inflight.len()).max(1)
     }
@@ -77,21 +77,21 @@ impl Progress {
         self.inflight.is_empty()
     }
 
-    /// It holds all that was sent, and was not told that it is decided.
+    /// Whether the follower has acknowledged every batch sent, but was not sent `decided_end`.
     pub(crate) fn lacks_news(&self, decided_end: u64) -> bool {
         self.told_decided_end < decided_end && self.match_end.is_some() && self.is_idle()
     }
 
     pub(crate) fn sent(&mut self, batches: &[Batch]) {
         for batch in batches {
-            assert!(batch.end > self.next, "what is sent goes forward");
+            assert!(batch.end > self.next, "batches sent out of order");
             self.inflight.push_back((batch.end, batch.size));
             self.inflight_size += u64::from(batch.size);
             self.next = batch.end;
         }
     }
 
-    /// Everything before `end` has arrived.
+    /// Removes the batches before `end` from the window.
     pub(crate) fn arrived(&mut self, end: u64) {
         while let Some((batch_end, size)) = self.inflight.front().copied() {
             if batch_end > end {
@@ -112,7 +112,7 @@ impl Progress {
         }
     }
 
-    /// Sends from `next` on again; nothing sent counts as on its way any more.
+    /// Restarts sending at `next` and empties the window.
     pub(crate) fn rewind(&mut self, next: u64) {
         self.next = next;
         self.inflight.clear();
@@ -121,28 +121,31 @@ impl Progress {
     }
 
     pub(crate) fn check(&self, adopted_end: u64, log_end: u64) {
-        assert!(self.match_end.is_none_or(|end| end >= adopted_end), "accepted part of a log");
-        assert!(self.match_end.is_none_or(|end| end <= log_end), "accepted what was never sent");
+        assert!(self.match_end.is_none_or(|end| end >= adopted_end), "match end below adopted end");
+        assert!(self.match_end.is_none_or(|end| end <= log_end), "match end beyond log end");
         let last = self.inflight.back();
-        assert!(last.is_none_or(|(end, _)| *end <= self.next), "what is sent lies before the next");
-        assert!(!self.is_idle() || self.inflight_size == 0, "an empty window has no size");
+        assert!(
+            last.is_none_or(|(end, _)| *end <= self.next),
+            "in-flight batch beyond next offset"
+        );
+        assert!(!self.is_idle() || self.inflight_size == 0, "empty window with a nonzero size");
         if self.stage == Stage::Preparing {
-            assert!(self.match_end.is_none(), "whoever accepts has promised");
-            assert!(self.is_idle() && self.reading.is_none(), "nothing is sent before the promise");
+            assert!(self.match_end.is_none(), "follower accepted before it promised");
+            assert!(self.is_idle() && self.reading.is_none(), "batches sent before the promise");
         }
     }
 
-    /// What it was told, and when it was heard from.
+    /// Asserts that the decided end sent and the recorded ticks do not exceed the leader's.
     pub(crate) fn check_heard(&self, tick: u64, decided_end: u64) {
-        assert!(self.told_decided_end <= decided_end, "a follower is told what is decided");
-        assert!(self.heard_tick.max(self.active_tick) <= tick, "ticks only rise");
+        assert!(self.told_decided_end <= decided_end, "sent a decided end beyond the leader's");
+        assert!(self.heard_tick.max(self.active_tick) <= tick, "recorded tick is in the future");
     }
 }
 
 /// A leader's view of one follower, for metrics and placement decisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FollowerStatus {
-    /// Up to where it has accepted under the current ballot, synced; `None` = not adopted yet.
+    /// End that it has accepted and synced under the current ballot; `None` before the adoption.
     pub match_end: Option<u64>,
     /// Ticks since it was last heard from.
     pub silent_ticks: u64,
@@ -199,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn acceptance_never_goes_back() {
+    fn match_end_never_decreases() {
         let mut progress = accepting();
         progress.sent(&batches(0, 5));
         progress.accepted(4);
@@ -208,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rewind_empties_the_window_and_late_answers_still_count() {
+    fn rewind_empties_the_window_and_late_responses_still_count() {
         let mut progress = accepting();
         progress.sent(&batches(0, 5));
         progress.rewind(2);

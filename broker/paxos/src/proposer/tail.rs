@@ -1,4 +1,4 @@
-//! The newest batches a leader remembers: everything undecided, and a little more.
+//! The leader's cache of batch descriptors: all undecided batches and the latest decided ones.
 
 use std::collections::VecDeque;
 
@@ -20,7 +20,7 @@ impl Tail {
         Tail { batches: VecDeque::new(), base, decided_count: 0, undecided_size: 0 }
     }
 
-    /// First offset remembered; the end of the log if nothing is.
+    /// First cached offset, or the log end if the cache is empty.
     pub(crate) fn base(&self) -> u64 {
         self.base
     }
@@ -38,7 +38,7 @@ impl Tail {
     }
 
     pub(crate) fn push(&mut self, batch: Batch) {
-        assert_eq!(batch.base, self.end(), "the tail has no gap");
+        assert_eq!(batch.base, self.end(), "gap in the tail");
         self.undecided_size += u64::from(batch.size);
         self.batches.push_back(batch);
     }
@@ -53,7 +53,7 @@ impl Tail {
         }
     }
 
-    /// Forgets decided batches before `needed`, and any decided ones beyond `cached_count`.
+    /// Evicts decided batches before `needed`, and any decided ones beyond `cached_count`.
     pub(crate) fn forget(&mut self, needed: u64, cached_count: usize) {
         while self.decided_count > 0 {
             let Some(first) = self.batches.front() else { break };
@@ -66,9 +66,9 @@ impl Tail {
         }
     }
 
-    /// The batches from `from` on, which must be a remembered batch's base.
+    /// The batches starting at `from`, which must be the base of a cached batch.
     pub(crate) fn from(&self, from: u64) -> impl Iterator<Item = &Batch> {
-        assert!(from >= self.base, "these batches are forgotten");
+        assert!(from >= self.base, "these batches were evicted");
         let at = self.batches.partition_point(|batch| batch.base < from);
         self.batches.range(at..)
     }
@@ -77,12 +77,12 @@ impl Tail {
         assert_eq!(self.end(), log_end, "the tail misses batches");
         let first = self.batches.front();
         assert!(first.is_none_or(|batch| batch.base == self.base), "the tail begins at its base");
-        assert!(self.decided_count <= self.batches.len(), "the decided batches are remembered");
+        assert!(self.decided_count <= self.batches.len(), "decided count exceeds the batch count");
         let decided = self.decided_count.checked_sub(1).and_then(|last| self.batches.get(last));
-        assert!(decided.is_none_or(|batch| batch.end <= decided_end), "decided batches come first");
+        assert!(decided.is_none_or(|batch| batch.end <= decided_end), "decided count is too high");
         let undecided = self.batches.get(self.decided_count);
-        assert!(undecided.is_none_or(|batch| batch.end > decided_end), "all decided ones count");
-        assert!(undecided.is_some() || self.undecided_size == 0, "no batches have no size");
+        assert!(undecided.is_none_or(|batch| batch.end > decided_end), "decided count is too low");
+        assert!(undecided.is_some() || self.undecided_size == 0, "undecided size without batches");
     }
 }
 
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_what_is_undecided() {
+    fn tracks_the_count_and_size_of_undecided_batches() {
         let mut tail = tail();
         assert_eq!((tail.undecided_count(), tail.undecided_size()), (5, 500));
         tail.decide(12);
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn forgets_only_what_is_decided_and_not_needed() {
+    fn evicts_only_decided_batches_that_are_unneeded_or_over_the_limit() {
         let mut tail = tail();
         tail.forget(15, 0);
         assert_eq!(tail.base(), 10, "undecided batches stay");
@@ -122,7 +122,7 @@ mod tests {
         tail.forget(11, 8);
         assert_eq!((tail.base(), bases(&tail, 11)), (11, vec![11, 12, 13, 14]));
         tail.forget(0, 1);
-        assert_eq!(tail.base(), 12, "a laggard holds no more than the cache");
+        assert_eq!(tail.base(), 12, "a lagging follower cannot exceed the cache limit");
         assert_eq!(bases(&tail, 14), vec![14]);
         assert_eq!(bases(&tail, 15), Vec::<u64>::new());
         tail.check(15, 13);

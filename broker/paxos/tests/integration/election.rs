@@ -11,7 +11,7 @@ use synod_paxos::{
 use crate::cluster::node::{Effects, Node};
 use crate::cluster::random::Random;
 
-/// A new leader has to be there after this many ticks: time-out, jitter, phase 1 and some slack.
+/// Deadline for electing a new leader: timeout, jitter, phase 1 and some slack.
 const MOVE_TICKS: u32 = 50;
 const MOST_ROUNDS: u32 = 3;
 
@@ -87,7 +87,7 @@ impl Group {
         let Some(node) = self.nodes.get_mut(&id) else { return };
         let effects = step(node);
         self.took(id, effects);
-        // Disks are prompt here.
+        // Writes are synced immediately in these tests.
         while let Some(node) = self.nodes.get_mut(&id).filter(|n| !n.disk.pending.is_empty()) {
             let effects = node.sync(64);
             self.took(id, effects);
@@ -182,7 +182,7 @@ impl Group {
         self.network.values_mut().for_each(|due| due.retain(|(_, to, _)| *to != id));
     }
 
-    /// After a fault: somebody leads soon, within few rounds, and then nothing moves any more.
+    /// Asserts that a leader is elected soon, within few rounds, and then stays. Returns it.
     fn settles(&mut self, what: &str) -> NodeId {
         let before = self.campaigns;
         self.run(MOVE_TICKS);
@@ -254,7 +254,7 @@ fn an_isolated_leader_is_replaced() {
 }
 
 #[test]
-fn an_isolated_follower_disturbs_nobody_even_when_it_returns() {
+fn isolated_follower_does_not_disrupt_the_leader() {
     scenario("isolated follower", |group, leader| {
         let follower = group.ids().into_iter().find(|id| *id != leader);
         let follower = follower.expect("there is a follower");
@@ -284,7 +284,7 @@ fn in_a_star_only_the_hub_can_lead() {
 }
 
 #[test]
-fn a_leader_that_is_heard_but_hears_nobody_is_replaced() {
+fn leader_that_can_send_but_not_receive_is_replaced() {
     scenario("deaf leader", |group, leader| {
         for id in group.ids() {
             group.cuts.insert((id, leader));
@@ -294,7 +294,7 @@ fn a_leader_that_is_heard_but_hears_nobody_is_replaced() {
 }
 
 #[test]
-fn a_leader_that_hears_but_is_not_heard_is_replaced() {
+fn leader_that_can_receive_but_not_send_is_replaced() {
     scenario("mute leader", |group, leader| {
         for id in group.ids() {
             group.cuts.insert((leader, id));
@@ -304,7 +304,7 @@ fn a_leader_that_hears_but_is_not_heard_is_replaced() {
 }
 
 #[test]
-fn a_flapping_link_moves_nothing_for_long() {
+fn flapping_link_causes_no_election() {
     for seed in 0..15 {
         let mut group = Group::new(3, seed);
         let leader = group.settles("before");
@@ -353,7 +353,7 @@ fn heartbeats_of_non_members_do_not_count() {
 }
 
 #[test]
-fn a_leader_leaves_a_round_that_a_member_has_promised_to_another() {
+fn leader_campaigns_again_if_its_round_was_promised_to_another_node() {
     let (me, set) = (NodeId(2), ReplicaSet::new(&[NodeId(1), NodeId(2), NodeId(3)]));
     let mut election = Election::new(ElectionConfig::new(me, set, 0), Ballot::ZERO);
     election.handle_role(Role::Leader { ready: true, quorum: true }, Ballot::new(7, me));
@@ -361,13 +361,13 @@ fn a_leader_leaves_a_round_that_a_member_has_promised_to_another() {
         election.handle_refused(Ballot::new(round, NodeId(1)));
         election.poll_output()
     };
-    assert_eq!(after_refusal(6), None, "that one will promise");
+    assert_eq!(after_refusal(6), None, "a member with a lower round can still promise");
     assert_eq!(after_refusal(7), Some(ElectionOutput::Campaign { ballot: Ballot::new(10, me) }));
-    assert_eq!(after_refusal(7), None, "once is enough");
+    assert_eq!(after_refusal(7), None, "only one campaign starts");
 }
 
 #[test]
-fn a_leader_leaves_a_round_in_which_a_former_voter_has_promised_a_higher_ballot() {
+fn leader_campaigns_again_if_its_round_was_promised_to_a_former_voter() {
     let (me, set) = (NodeId(2), ReplicaSet::new(&[NodeId(1), NodeId(2), NodeId(3)]));
     let mut election = Election::new(ElectionConfig::new(me, set, 0), Ballot::ZERO);
     election.handle_role(Role::Leader { ready: true, quorum: true }, Ballot::new(7, me));

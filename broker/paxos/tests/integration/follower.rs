@@ -57,7 +57,7 @@ fn with_log(end: u64) -> Replica {
     Replica::new(ReplicaConfig::new(ME), durable)
 }
 
-/// … that has promised ballot 5.
+/// Like `with_log`, after promising ballot 5.
 fn promised(end: u64) -> Replica {
     let mut replica = with_log(end);
     replica.handle_message(LEADER, prepare(b5())).expect("a valid message");
@@ -65,7 +65,7 @@ fn promised(end: u64) -> Replica {
     replica
 }
 
-/// … and adopted the leader's log, equal to its own.
+/// Like `promised`, after adopting the leader's log, which equals its own.
 fn following(end: u64) -> Replica {
     let mut replica = promised(end);
     let prev_round = (end > 0).then_some(1);
@@ -101,7 +101,7 @@ fn a_promise_is_sent_after_it_and_every_earlier_append_are_durable() {
     });
     let (promise, after) = promise.expect("a promise");
     assert!(after > appended, "the append is earlier in the stream");
-    assert_eq!(promise.durable_end, 4, "by then it is durable");
+    assert_eq!(promise.durable_end, 4, "the promise includes the pending append");
     assert_eq!(promise.accepted_ballot, b5());
 }
 
@@ -118,7 +118,7 @@ fn a_repeated_promise_is_not_written_again_but_waits_for_writes_in_flight() {
 }
 
 #[test]
-fn lower_and_equal_rounds_of_others_are_refused() {
+fn prepare_of_a_lower_or_equal_round_from_another_node_is_rejected() {
     let mut replica = promised(0);
     for refused in [ballot(4, 3), ballot(5, 3), ballot(5, 9)] {
         replica.handle_message(refused.node, prepare(refused)).unwrap();
@@ -129,7 +129,7 @@ fn lower_and_equal_rounds_of_others_are_refused() {
 }
 
 #[test]
-fn a_refusal_does_not_tell_of_a_promise_that_is_not_durable() {
+fn nack_waits_until_the_promise_is_durable() {
     let mut replica = with_log(0);
     replica.handle_message(LEADER, prepare(b5())).unwrap();
     outputs(&mut replica);
@@ -139,7 +139,7 @@ fn a_refusal_does_not_tell_of_a_promise_that_is_not_durable() {
 }
 
 #[test]
-fn a_promise_leaves_out_what_both_sides_know_to_be_decided() {
+fn promise_omits_rounds_that_both_sides_know_are_decided() {
     let durable = Durable {
         promised: ballot(4, 3),
         accepted_ballot: ballot(4, 3),
@@ -167,7 +167,7 @@ fn a_promise_leaves_out_what_both_sides_know_to_be_decided() {
 }
 
 #[test]
-fn a_promise_tells_of_what_is_faulty() {
+fn promise_reports_the_faulty_range() {
     let durable = Durable { log_end: 4, faulty_end: Some(9), ..Durable::default() };
     let mut replica = Replica::new(ReplicaConfig::new(ME), durable);
     replica.handle_message(LEADER, prepare(b5())).unwrap();
@@ -178,7 +178,7 @@ fn a_promise_tells_of_what_is_faulty() {
 // ---- Adopt -----------------------------------------------------------------------------------
 
 #[test]
-fn adopt_appends_first_and_notes_after() {
+fn adopt_appends_before_it_persists_the_accepted_ballot() {
     let mut replica = promised(2);
     replica.handle_message(LEADER, Message::Adopt(adopt(2, Some(1), 4, 3))).unwrap();
     let all = outputs(&mut replica);
@@ -192,7 +192,7 @@ fn adopt_appends_first_and_notes_after() {
 }
 
 #[test]
-fn adopt_cuts_exactly_where_the_logs_part() {
+fn adopt_truncates_exactly_where_the_logs_diverge() {
     let mut replica = promised(6);
     let mut message = adopt(2, Some(1), 4, 1);
     message.batches.extend(batches(4..5, 3));
@@ -205,7 +205,7 @@ fn adopt_cuts_exactly_where_the_logs_part() {
 }
 
 #[test]
-fn adopt_cuts_what_lies_beyond_the_leaders_log() {
+fn adopt_truncates_batches_beyond_the_adopted_end() {
     let mut replica = promised(6);
     replica.handle_message(LEADER, Message::Adopt(adopt(4, Some(1), 4, 1))).unwrap();
     let all = outputs(&mut replica);
@@ -214,7 +214,7 @@ fn adopt_cuts_what_lies_beyond_the_leaders_log() {
 }
 
 #[test]
-fn adopt_over_matching_entries_cuts_nothing() {
+fn adopt_does_not_truncate_matching_batches() {
     let mut replica = promised(6);
     replica.handle_message(LEADER, Message::Adopt(adopt(2, Some(1), 6, 1))).unwrap();
     let all = outputs(&mut replica);
@@ -223,7 +223,7 @@ fn adopt_over_matching_entries_cuts_nothing() {
 }
 
 #[test]
-fn adopt_without_proof_is_answered_with_where_one_stands() {
+fn adopt_with_an_unmatched_prefix_gets_a_promise_in_response() {
     for (from, prev_round) in [(7, Some(1)), (4, Some(2)), (4, None)] {
         let mut replica = promised(6);
         replica
@@ -249,7 +249,7 @@ fn reports_are_not_repeated_until_a_tick() {
 }
 
 #[test]
-fn a_part_of_an_adoption_is_not_accepted() {
+fn partial_adoption_does_not_change_the_accepted_ballot() {
     let mut replica = promised(2);
     let mut part = adopt(2, Some(1), 4, 3);
     part.adopted_end = 6;
@@ -265,7 +265,7 @@ fn a_part_of_an_adoption_is_not_accepted() {
     let copied = Message::Copied(Copied { ballot: b5(), end: 4 });
     assert_eq!(sent, vec![(copied, Some(WriteId(2)))]);
     assert_eq!(replica.accepted_ballot(), ballot(1, 3));
-    assert_eq!(replica.decided_end(), 4, "but what it has is known to be decided");
+    assert_eq!(replica.decided_end(), 4, "the copied part is known to be decided");
 
     replica.handle_message(LEADER, Message::Adopt(adopt(4, Some(3), 6, 3))).unwrap();
     settle(&mut replica);
@@ -273,14 +273,14 @@ fn a_part_of_an_adoption_is_not_accepted() {
 }
 
 #[test]
-fn adopt_again_is_answered_with_what_is_synced() {
+fn duplicate_adopt_gets_the_durable_end_in_response() {
     let mut replica = following(2);
     replica.handle_message(LEADER, accept(2, 4, 0)).unwrap();
     outputs(&mut replica);
     replica.handle_message(LEADER, Message::Adopt(adopt(2, Some(1), 2, 1))).unwrap();
     let accepted = Accepted { ballot: b5(), durable_end: 2, gap: None };
     assert_eq!(only_message(&mut replica), Message::Accepted(accepted));
-    assert_eq!(replica.log_end(), 4, "nothing is cut");
+    assert_eq!(replica.log_end(), 4, "nothing is truncated");
 }
 
 #[test]
@@ -298,7 +298,7 @@ fn a_log_that_ends_before_the_leaders_start_restarts_there() {
 }
 
 #[test]
-fn a_restart_is_not_obeyed_where_the_log_goes_on_after_all() {
+fn restart_flag_is_ignored_if_the_log_matches_at_the_leaders_start() {
     // Matching entries at the leader's start.
     let mut replica = promised(6);
     let mut message = adopt(4, None, 6, 1);
@@ -308,7 +308,7 @@ fn a_restart_is_not_obeyed_where_the_log_goes_on_after_all() {
     settle(&mut replica);
     assert_eq!((replica.log_start(), replica.log_end()), (0, 6));
 
-    // Accepted under the leader's own ballot: the leader judged by an old answer.
+    // Accepted under the leader's own ballot: the leader acted on a stale response.
     let mut replica = following(6);
     replica.handle_message(LEADER, accept(6, 9, 0)).unwrap();
     settle(&mut replica);
@@ -318,7 +318,7 @@ fn a_restart_is_not_obeyed_where_the_log_goes_on_after_all() {
     message.batches.clear();
     replica.handle_message(LEADER, Message::Adopt(message)).unwrap();
     settle(&mut replica);
-    assert_eq!((replica.log_start(), replica.log_end()), (0, 9), "nothing accepted is cut");
+    assert_eq!((replica.log_start(), replica.log_end()), (0, 9), "accepted batches are kept");
 }
 
 #[test]
@@ -338,7 +338,7 @@ fn a_restart_lowers_the_mark_only_if_the_longer_log_diverged() {
 }
 
 #[test]
-fn what_was_faulty_is_given_up_only_after_the_acceptance_is_noted() {
+fn faulty_range_is_cleared_only_after_the_acceptance_is_persisted() {
     let durable = Durable {
         promised: b5(),
         accepted_ballot: ballot(1, 3),
@@ -363,7 +363,7 @@ fn what_was_faulty_is_given_up_only_after_the_acceptance_is_noted() {
 }
 
 #[test]
-fn what_was_accepted_under_the_same_ballot_stays_faulty_until_it_is_back() {
+fn faulty_range_of_the_current_ballot_remains_until_it_is_replicated_again() {
     let durable = Durable {
         promised: b5(),
         accepted_ballot: b5(),
@@ -379,13 +379,13 @@ fn what_was_accepted_under_the_same_ballot_stays_faulty_until_it_is_back() {
     replica.handle_message(LEADER, accept(4, 8, 0)).unwrap();
     assert_eq!(replica.faulty_end(), Some(9));
     replica.handle_message(LEADER, accept(8, 10, 0)).unwrap();
-    assert_eq!(replica.faulty_end(), None, "it is here again");
+    assert_eq!(replica.faulty_end(), None, "the range is replicated again");
 }
 
 // ---- Accept ----------------------------------------------------------------------------------
 
 #[test]
-fn accepted_is_told_when_synced_and_once_for_many() {
+fn one_accepted_is_sent_after_the_sync_of_many_appends() {
     let mut replica = following(0);
     for base in 0..10 {
         replica.handle_message(LEADER, accept(base, base + 1, 0)).unwrap();
@@ -399,7 +399,7 @@ fn accepted_is_told_when_synced_and_once_for_many() {
 }
 
 #[test]
-fn accept_is_taken_only_under_the_accepted_ballot() {
+fn accept_is_rejected_before_the_adoption() {
     let mut replica = promised(2);
     replica.handle_message(LEADER, accept(2, 3, 2)).unwrap();
     let sent = only_message(&mut replica);
@@ -408,7 +408,7 @@ fn accept_is_taken_only_under_the_accepted_ballot() {
 }
 
 #[test]
-fn accept_over_a_gap_is_refused_once() {
+fn gap_before_an_accept_is_reported_once() {
     let mut replica = following(2);
     replica.handle_message(LEADER, accept(5, 6, 2)).unwrap();
     let accepted = Accepted { ballot: b5(), durable_end: 2, gap: Some(2) };
@@ -416,7 +416,7 @@ fn accept_over_a_gap_is_refused_once() {
     assert_eq!(replica.log_end(), 2);
     replica.handle_message(LEADER, accept(6, 7, 2)).unwrap();
     assert_eq!(messages(&mut replica), vec![]);
-    // Progress ends the silence.
+    // After a successful append, the next gap is reported again.
     replica.handle_message(LEADER, accept(2, 3, 2)).unwrap();
     settle(&mut replica);
     replica.handle_message(LEADER, accept(7, 8, 2)).unwrap();
@@ -424,7 +424,7 @@ fn accept_over_a_gap_is_refused_once() {
 }
 
 #[test]
-fn a_repeated_accept_is_answered_and_an_overlapping_one_completed() {
+fn duplicate_accept_is_acked_and_overlapping_accept_appends_the_rest() {
     let mut replica = following(0);
     replica.handle_message(LEADER, accept(0, 4, 0)).unwrap();
     settle(&mut replica);
@@ -438,7 +438,7 @@ fn a_repeated_accept_is_answered_and_an_overlapping_one_completed() {
 }
 
 #[test]
-fn a_superseded_leader_is_refused_and_teaches_nothing() {
+fn superseded_leader_is_rejected_and_its_decided_end_ignored() {
     let mut replica = following(4);
     replica.handle_message(NodeId(3), prepare(ballot(6, 3))).unwrap();
     settle(&mut replica);
@@ -451,7 +451,7 @@ fn a_superseded_leader_is_refused_and_teaches_nothing() {
 }
 
 #[test]
-fn nothing_is_accepted_for_a_leader_superseded_before_the_sync() {
+fn no_accepted_is_sent_to_a_leader_superseded_before_the_sync() {
     let mut replica = following(0);
     replica.handle_message(LEADER, accept(0, 3, 0)).unwrap();
     outputs(&mut replica);
@@ -460,11 +460,11 @@ fn nothing_is_accepted_for_a_leader_superseded_before_the_sync() {
         .into_iter()
         .filter(|output| matches!(output, Output::Send { message: Message::Accepted(_), .. }))
         .collect();
-    assert_eq!(sent, vec![], "its promise tells the new leader of them");
+    assert_eq!(sent, vec![], "the promise reports the batches to the new leader");
 }
 
 #[test]
-fn a_restarted_follower_goes_on_from_its_durable_end() {
+fn restarted_follower_resumes_from_its_durable_end() {
     let durable = Durable {
         promised: b5(),
         accepted_ballot: b5(),
@@ -480,7 +480,7 @@ fn a_restarted_follower_goes_on_from_its_durable_end() {
 // ---- Decide and Read -------------------------------------------------------------------------
 
 #[test]
-fn decided_never_exceeds_the_log_nor_goes_back() {
+fn decided_end_never_exceeds_the_log_end_or_decreases() {
     let mut replica = following(3);
     replica.handle_message(LEADER, decide(3, 2, false)).unwrap();
     assert_eq!(outputs(&mut replica), vec![Output::Decided { end: 2 }]);
@@ -491,7 +491,7 @@ fn decided_never_exceeds_the_log_nor_goes_back() {
 }
 
 #[test]
-fn a_probe_is_answered_and_shows_what_was_lost() {
+fn probe_response_reports_the_durable_end_and_any_gap() {
     let mut replica = following(3);
     replica.handle_message(LEADER, decide(3, 3, true)).unwrap();
     let accepted = Accepted { ballot: b5(), durable_end: 3, gap: None };
@@ -502,12 +502,12 @@ fn a_probe_is_answered_and_shows_what_was_lost() {
 }
 
 #[test]
-fn a_deletion_is_told_once_it_is_durable_and_refused_to_a_superseded_leader() {
+fn delete_is_acked_when_durable_and_rejected_from_a_superseded_leader() {
     let mut replica = following(5);
     let delete = |ballot: Ballot, end| Message::Delete(Delete { ballot, end });
     let deleted = |end| Message::Deleted(Deleted { ballot: b5(), end });
     replica.handle_message(LEADER, delete(b5(), 9)).unwrap();
-    assert_eq!(outputs(&mut replica), vec![Output::Delete { end: 9 }], "it may lag behind");
+    assert_eq!(outputs(&mut replica), vec![Output::Delete { end: 9 }], "may exceed the log end");
     assert_eq!((replica.deleted_end(), replica.log_start()), (9, 0));
     replica.handle_message(LEADER, delete(b5(), 9)).unwrap();
     assert_eq!(outputs(&mut replica), vec![], "not durable yet");
@@ -553,10 +553,10 @@ fn a_superseded_candidate_is_not_served() {
     assert!(matches!(only_message(&mut replica), Message::Nack(_)));
 }
 
-// ---- what a follower is not ------------------------------------------------------------------
+// ---- misdirected messages -----------------------------------------------------------------------
 
 #[test]
-fn a_follower_ignores_what_is_for_a_proposer() {
+fn follower_ignores_messages_for_a_proposer() {
     let mut replica = following(2);
     let accepted = Message::Accepted(Accepted { ballot: b5(), durable_end: 2, gap: None });
     replica.handle_message(NodeId(3), accepted).unwrap();
@@ -567,7 +567,7 @@ fn a_follower_ignores_what_is_for_a_proposer() {
 }
 
 #[test]
-fn a_demand_must_come_from_the_ballots_node() {
+fn message_from_a_node_that_does_not_own_the_ballot_is_rejected() {
     let mut replica = following(2);
     let before = replica.clone();
     for message in [prepare(ballot(9, 3)), accept(2, 3, 2), decide(2, 2, true)] {

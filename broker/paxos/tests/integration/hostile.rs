@@ -1,5 +1,5 @@
-//! Messages that no honest replica sends: none of them makes a replica panic or take back what it
-//! promised, accepted or decided. (What a lying *quorum* can do is another matter.)
+//! Random invalid messages. None may make a replica panic or revert a promise, acceptance or
+//! decision. A malicious *quorum* is out of scope.
 
 use synod_paxos::{
     Accept, Accepted, Adopt, Ballot, Batch, Confirm, Confirmed, Copied, Decide, Delete, Deleted,
@@ -13,7 +13,7 @@ use crate::cluster::schedule::tight_config;
 struct Liar(Random);
 
 impl Liar {
-    /// Small numbers mostly, so that they meet; now and then a huge one.
+    /// A random offset: usually small, so that values coincide, and occasionally huge.
     fn offset(&mut self) -> u64 {
         if self.0.chance(3) { u64::MAX - self.0.next() % 3 } else { self.0.next() % 24 }
     }
@@ -117,7 +117,7 @@ impl Liar {
     }
 }
 
-/// One honest replica among liars.
+/// Runs one correct replica against peers that send random messages.
 fn run(seed: u64) {
     let mut liar = Liar(Random::new(seed));
     let me = NodeId(1);
@@ -125,7 +125,7 @@ fn run(seed: u64) {
     let mut node = Node::new(tight_config(me));
     node.tolerates_errors = true;
     for _ in 0..400 {
-        let replica = node.replica.as_ref().expect("it is up");
+        let replica = node.replica.as_ref().expect("the replica is running");
         let before = (replica.promised(), replica.accepted_ballot(), replica.decided_end());
         let role = replica.role();
         let own = (replica.ballot().node == me).then(|| replica.ballot());
@@ -149,16 +149,16 @@ fn run(seed: u64) {
                 node.deliver(from, message);
             }
         }
-        let replica = node.replica.as_ref().expect("it is up");
-        assert!(replica.promised() >= before.0, "seed {seed}: a promise was taken back");
-        assert!(replica.accepted_ballot() >= before.1, "seed {seed}: an acceptance was");
+        let replica = node.replica.as_ref().expect("the replica is running");
+        assert!(replica.promised() >= before.0, "seed {seed}: promised ballot decreased");
+        assert!(replica.accepted_ballot() >= before.1, "seed {seed}: accepted ballot decreased");
         assert!(replica.decided_end() >= before.2, "seed {seed}: decided went back ({role:?})");
         replica.check();
     }
 }
 
 #[test]
-fn lies_do_not_break_a_replica() {
+fn invalid_messages_do_not_panic_or_revert_state() {
     for seed in 0..3_000 {
         run(seed);
     }

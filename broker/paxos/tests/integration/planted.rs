@@ -14,7 +14,7 @@ fn find(bug: PlantedBug) -> Option<(u64, String)> {
             config.bug = Some(bug);
             config
         };
-        // A bug may as well trip an assertion inside the core: that counts, too.
+        // A failed assertion inside the core also counts as finding the bug.
         let run = std::panic::catch_unwind(|| Schedule::new(seed, configure).run());
         match run {
             Ok(Ok(())) => None,

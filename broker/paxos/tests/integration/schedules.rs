@@ -11,7 +11,7 @@ use crate::cluster::schedule::{Schedule, tight_config};
 
 const SEED_COUNT: u64 = 2_000;
 
-/// What the schedules have to come upon, or they prove little.
+/// Situations that the schedules must reach, so that the test does not pass vacuously.
 const SITUATIONS: [&str; 16] = [
     "adopt with batches",
     "adopt with restart",
@@ -44,7 +44,7 @@ fn run(seed: u64) -> Result<Schedule, String> {
 }
 
 #[test]
-fn every_schedule_keeps_agreement_and_comes_back_to_life() {
+fn every_schedule_is_safe_and_makes_progress_after_the_faults() {
     let seeds = match number("SYNOD_SEED") {
         Some(seed) => seed..seed + 1,
         None => 0..number("SYNOD_SEEDS").unwrap_or(SEED_COUNT),

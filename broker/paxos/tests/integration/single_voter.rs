@@ -1,4 +1,4 @@
-//! A replica set of one goes the whole way: assigned, promise persisted, own promise counted,
+//! A single voter runs the full protocol: assigned, promise persisted, own promise counted,
 //! adoption, leader, append, synced, decided.
 
 use synod_paxos::{
@@ -33,7 +33,7 @@ fn proposal(count: u32) -> Proposal {
 }
 
 #[test]
-fn the_whole_path() {
+fn single_voter_runs_both_phases_and_decides_after_the_sync() {
     let mut replica = Replica::new(ReplicaConfig::new(NODE), Durable::default());
     let ballot = Ballot::new(1, NODE);
     assert_eq!(replica.handle_propose(&[proposal(1)]), Err(ProposeError::NotLeader { hint: None }));
@@ -106,7 +106,7 @@ fn a_restarted_leader_needs_a_new_round_and_decides_its_old_log_first() {
     assert_eq!(
         replica.handle_leader_assigned(ballot, set()),
         Err(LeaderAssignmentError::Stale { promised: ballot }),
-        "what it had appended unsynced may live on elsewhere"
+        "its unsynced appends may exist on other replicas"
     );
     let next = Ballot::new(2, NODE);
     replica.handle_leader_assigned(next, set()).unwrap();
@@ -119,7 +119,7 @@ fn a_restarted_leader_needs_a_new_round_and_decides_its_old_log_first() {
 }
 
 #[test]
-fn back_pressure_is_definite_and_ends_when_something_is_decided() {
+fn full_window_rejects_proposals_until_a_batch_is_decided() {
     let mut config = ReplicaConfig::new(NODE);
     config.undecided_batch_count = 4;
     let mut replica = Replica::new(config, Durable::default());
@@ -135,7 +135,7 @@ fn back_pressure_is_definite_and_ends_when_something_is_decided() {
 }
 
 #[test]
-fn a_repeated_assignment_changes_nothing_and_a_higher_one_moves_on() {
+fn repeated_assignment_is_ignored_and_a_higher_one_starts_a_new_ballot() {
     let mut replica = leader();
     let first = Ballot::new(1, NODE);
     replica.handle_propose(&[proposal(1)]).unwrap();
@@ -156,7 +156,7 @@ fn a_repeated_assignment_changes_nothing_and_a_higher_one_moves_on() {
 }
 
 #[test]
-fn assignments_for_others_are_refused() {
+fn assignment_of_another_node_or_a_non_voter_is_rejected() {
     let mut replica = leader();
     let elsewhere = Ballot::new(9, NodeId(2));
     let other = ReplicaSet::new(&[NodeId(2)]);
@@ -186,7 +186,7 @@ fn a_corrupt_log_of_the_only_voter_waits_for_repair() {
     for _ in 0..100 {
         replica.handle_tick();
     }
-    assert_eq!(replica.role(), Role::Candidate, "unavailable beats lost");
+    assert_eq!(replica.role(), Role::Candidate, "stays unavailable rather than losing data");
     assert_eq!(replica.decided_end(), 0);
 }
 

@@ -1,4 +1,4 @@
-//! One replica's disk: what is synced, and the ordered writes that are not yet.
+//! A replica's simulated disk: the synced state and the ordered pending writes.
 
 use std::collections::VecDeque;
 
@@ -102,7 +102,7 @@ pub(crate) struct Disk {
     /// The log with every pending write applied: what the process reads.
     pub(crate) visible: Log,
     pub(crate) pending: VecDeque<(WriteId, Write)>,
-    /// What is deleted: durably, and as soon as the journal has time for it.
+    /// The durable deleted end. `deleting_end` replaces it at the next sync.
     pub(crate) deleted_end: u64,
     pub(crate) deleting_end: u64,
 }
@@ -119,8 +119,8 @@ impl Disk {
         what.apply_to_log(&mut self.log);
         match what {
             Write::Promise { promised, accepted_ballot } => {
-                assert!(promised >= self.promised, "a promise goes back");
-                assert!(accepted_ballot >= self.accepted_ballot, "an acceptance goes back");
+                assert!(promised >= self.promised, "the promised ballot decreased");
+                assert!(accepted_ballot >= self.accepted_ballot, "the accepted ballot decreased");
                 self.promised = promised;
                 self.accepted_ballot = accepted_ballot;
             }

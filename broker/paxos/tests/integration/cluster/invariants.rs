@@ -1,4 +1,4 @@
-//! What must hold after every event, judged from outside the replicas.
+//! Cluster-wide invariants, checked from outside the replicas after every event.
 
 use std::collections::BTreeMap;
 
@@ -13,12 +13,12 @@ pub(crate) struct Invariants {
     pub(crate) decided: BTreeMap<u64, Batch>,
     /// One leader per round (S2).
     leaders: BTreeMap<u32, NodeId>,
-    /// `(round, base)` names one batch for ever (rule 9).
+    /// `(round, base)` uniquely identifies a batch (rule 9).
     proposed: BTreeMap<(u32, u64), Batch>,
     decided_ends: BTreeMap<NodeId, u64>,
-    /// The last question of a leader that did not know all that was decided when it asked.
+    /// By ballot, the last leadership check that started while the leader's decided end was stale.
     ignorant: BTreeMap<Ballot, u64>,
-    /// What each leader that was ready has shown as deleted.
+    /// The deleted end that each ready leader has exposed.
     deleted: BTreeMap<Ballot, u64>,
 }
 
@@ -27,7 +27,7 @@ impl Invariants {
         self.decided.last_key_value().map_or(0, |(_, batch)| batch.end)
     }
 
-    /// Checks what one input to `nodes[at]` led to. `Err` names the broken invariant.
+    /// Checks the effects of one input to `nodes[at]`. `Err` names the broken invariant.
     pub(crate) fn after_step(
         &mut self,
         nodes: &[Node],
@@ -48,7 +48,7 @@ impl Invariants {
         self.decided(nodes, at)
     }
 
-    /// A leader asks whether it still leads.
+    /// Records the start of a leadership check.
     pub(crate) fn asked(&mut self, node: &Node, ballot: Ballot, number: u64) {
         let knows = node.replica.as_ref().map_or(0, |replica| replica.decided_end());
         if knows < self.decided_end() {
@@ -56,7 +56,7 @@ impl Invariants {
         }
     }
 
-    /// Whoever is confirmed knew all that was decided anywhere when it asked.
+    /// Checks that a confirmed leader knew every decided batch when it started the check.
     fn confirmed(&self, node: &Node) -> Result<(), String> {
         let Some(replica) = &node.replica else { return Ok(()) };
         match self.ignorant.get(&replica.ballot()) {
@@ -67,8 +67,8 @@ impl Invariants {
         }
     }
 
-    /// What one leader has shown as deleted stays so for all after it. One that is superseded and
-    /// does not know it may show less, never more.
+    /// Checks that no later leader undoes a deletion. A superseded leader may expose a lower
+    /// deleted end than its successors, but never a higher one.
     fn deleted(&mut self, node: &Node) -> Result<(), String> {
         let Some(replica) = node.replica.as_ref().filter(|_| node.is_ready_leader()) else {
             return Ok(());
@@ -83,7 +83,7 @@ impl Invariants {
         Ok(())
     }
 
-    /// Nothing is said before it is durable (S3).
+    /// Checks that a message reports only durable state (S3).
     pub(crate) fn said(&self, node: &Node, message: &Message) -> Result<(), String> {
         let disk = &node.disk;
         match message {
@@ -144,12 +144,12 @@ impl Invariants {
         Ok(())
     }
 
-    /// A restarted replica knows nothing to be decided.
+    /// Resets the recorded decided end of a restarted replica.
     pub(crate) fn restarted(&mut self, node: NodeId) {
         self.decided_ends.remove(&node);
     }
 
-    /// Every decided batch is still sworn to by a majority of the disks (S5).
+    /// Checks that a majority of the disks has each decided batch, or has it as faulty (S5).
     pub(crate) fn nothing_is_lost(&self, nodes: &[Node]) -> Result<(), String> {
         for batch in self.decided.values() {
             let count = nodes.iter().filter(|node| node.disk.swears_to(batch)).count();

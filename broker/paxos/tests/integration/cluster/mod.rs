@@ -1,5 +1,5 @@
 //! An in-memory cluster of real replicas: disks that lose unsynced writes, a network that loses,
-//! repeats and reorders, and the invariants to hold all of it against.
+//! duplicates and reorders messages, and the invariants to check.
 
 pub(crate) mod disk;
 pub(crate) mod invariants;
@@ -23,7 +23,7 @@ pub(crate) fn outputs(replica: &mut Replica) -> Vec<Output> {
     std::iter::from_fn(|| replica.poll_output()).collect()
 }
 
-/// The messages among the outputs, whatever they wait for.
+/// Drains the outputs and returns the messages, including those that wait for a write.
 pub(crate) fn messages(replica: &mut Replica) -> Vec<(NodeId, Message)> {
     let sent = outputs(replica).into_iter().filter_map(|output| match output {
         Output::Send { to, message, .. } => Some((to, message)),

@@ -7,14 +7,14 @@ use synod_paxos::{
 
 use super::disk::{Disk, Write};
 
-/// What an input led to, besides writes.
+/// The effects of an input, other than writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Effects {
-    /// Messages free to leave.
+    /// Messages that are ready to send.
     pub(crate) sent: Vec<(NodeId, Message)>,
     /// Outputs in order, for transcripts.
     pub(crate) outputs: Vec<Output>,
-    /// The message was refused as malformed.
+    /// The input was rejected.
     pub(crate) refused: bool,
 }
 
@@ -25,7 +25,7 @@ pub(crate) struct Node {
     pub(crate) replica: Option<Replica>,
     pub(crate) disk: Disk,
     waiting: Vec<(WriteId, NodeId, Message)>,
-    /// Liars are about: reads may be answered with what the replica finds malformed.
+    /// Allows `handle_read` to fail, for tests that send invalid messages.
     pub(crate) tolerates_errors: bool,
 }
 
@@ -71,7 +71,7 @@ impl Node {
         (self.drain(), error)
     }
 
-    /// Asks whether it still leads; returns the question's ballot and number.
+    /// Starts a leadership check, and returns its ballot and number.
     pub(crate) fn confirm(&mut self) -> (Effects, Option<(Ballot, u64)>) {
         let Some(replica) = &mut self.replica else { return (Effects::default(), None) };
         let number = replica.handle_confirm().ok();
@@ -79,7 +79,7 @@ impl Node {
         (self.drain(), asked)
     }
 
-    /// Begins to delete what stands before `end`, if that is decided and this node leads.
+    /// Starts to delete the records before `end`, if they are decided and this node leads.
     pub(crate) fn delete(&mut self, end: u64) -> Effects {
         let Some(replica) = &mut self.replica else { return Effects::default() };
         let refused = end > replica.decided_end() || replica.handle_delete(end).is_err();
@@ -139,7 +139,7 @@ impl Node {
         self.replica = Some(Replica::new(self.config.clone(), self.disk.recover()));
     }
 
-    /// Does what the replica asks for, until it asks for nothing. Reads are answered at once.
+    /// Executes all of the replica's outputs. Reads complete immediately.
     fn drain(&mut self) -> Effects {
         let mut effects = Effects::default();
         let Some(replica) = &mut self.replica else { return effects };

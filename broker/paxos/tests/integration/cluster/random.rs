@@ -1,4 +1,4 @@
-//! A small seeded generator: the same seed gives the same schedule on every machine, for ever.
+//! A small seeded generator: the same seed gives the same schedule on every machine, forever.
 
 #[derive(Clone, Debug)]
 pub(crate) struct Random(u64);

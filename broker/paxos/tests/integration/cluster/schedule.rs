@@ -1,4 +1,4 @@
-//! One seed, one schedule: random faults against safety, then heal and demand liveness.
+//! Seeded random schedules: check safety under faults, then remove the faults and check liveness.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use super::invariants::Invariants;
 use super::node::{Effects, Node};
 use super::random::Random;
 
-/// What a seed turns on.
+/// The options that a seed selects.
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
     pub(crate) node_count: usize,
@@ -20,8 +20,7 @@ pub(crate) struct Options {
     assign_weight: usize,
     corrupt_percent: usize,
     trim_percent: usize,
-    /// Leader assignments may repeat the last round for another node: never right, must be
-    /// harmless.
+    /// Leader assignments may reuse the last round for another node: invalid, but must be safe.
     repeat_rounds: bool,
     reconfigure: bool,
     /// The same leader assignment arrives again, perhaps after a restart.
@@ -71,7 +70,7 @@ pub(crate) struct Schedule {
     random: Random,
     pub(crate) nodes: Vec<Node>,
     network: Vec<Packet>,
-    /// Links that carry nothing, as (from, to).
+    /// Links that drop all messages, as (from, to).
     cuts: BTreeSet<(usize, usize)>,
     pub(crate) invariants: Invariants,
     membership: Membership,
@@ -86,7 +85,7 @@ pub(crate) struct Schedule {
     pub(crate) reached: BTreeMap<&'static str, u64>,
 }
 
-/// Names what an output shows to have come up.
+/// The name of the situation that an output indicates, for coverage counts.
 fn situation(output: &Output) -> Option<&'static str> {
     Some(match output {
         Output::Append { .. } => "append",
@@ -120,7 +119,7 @@ fn id(index: usize) -> NodeId {
     NodeId(index as u32 + 1)
 }
 
-/// Tiny limits, so that long adoptions, full windows and forgotten tails occur all the time.
+/// Tiny limits, so that long adoptions, full windows and cache evictions occur all the time.
 pub(crate) fn tight_config(node: NodeId) -> ReplicaConfig {
     let mut config = ReplicaConfig::new(node);
     config.check_quorum_ticks = 6;
@@ -203,7 +202,7 @@ impl Schedule {
     }
 
     fn check_disks(&self) -> Result<(), String> {
-        // With replicas changing, a majority of all nodes is not what was promised.
+        // During reassignments, a quorum need not be a majority of all nodes.
         if self.options.reconfigure { Ok(()) } else { self.invariants.nothing_is_lost(&self.nodes) }
     }
 
@@ -259,7 +258,7 @@ impl Schedule {
         self.took(packet.to, effects)
     }
 
-    /// Cuts links: one node off, a split, one way only, a single link; or restores them all.
+    /// Partitions the network (isolated node, split, one-way loss or chain), or restores all links.
     fn cut(&mut self) {
         self.cuts.clear();
         let count = self.nodes.len();
@@ -357,8 +356,8 @@ impl Schedule {
         self.took(at, effects)
     }
 
-    /// Moves a change of replicas one stage on, as the metadata group would: joint first, and the
-    /// new set alone only after the joint ballot's log is decided under it.
+    /// Advances a reassignment by one stage, as the metadata group would: joint first, and the new
+    /// set alone only after the joint ballot's log is decided under it.
     fn change_members(&mut self) {
         if !self.options.reconfigure {
             return;
@@ -398,7 +397,7 @@ impl Schedule {
         self.took(at, effects)
     }
 
-    /// Has a leader, perhaps one that was superseded, ask whether it still leads.
+    /// Starts a leadership check on a random node, which may be a superseded leader.
     fn confirm(&mut self) -> Result<(), String> {
         let at = self.random.below(self.nodes.len());
         let (effects, asked) = self.nodes[at].confirm();
@@ -482,7 +481,7 @@ impl Schedule {
                 self.took(node, effects)?;
             }
         }
-        // What is corrupt on too many disks at once stays unavailable, and must.
+        // Without a quorum of intact disks, the partition may have to stay unavailable.
         if set.is_quorum(|node| whole.contains(&node)) {
             Err(format!("no progress after heal: probe {probe:?}\n{}", self.describe()))
         } else {

@@ -1,9 +1,9 @@
-//! Phase 1: promises, the choice of a log, and its copy.
+//! Phase 1: gathering promises, choosing the best log and copying it.
 
 use super::*;
 
 #[test]
-fn prepares_wait_until_the_own_promise_is_durable() {
+fn prepares_wait_until_the_candidates_promise_is_durable() {
     let mut replica = Replica::new(config(), Durable::default());
     replica.handle_leader_assigned(b5(), set()).unwrap();
     let waits = |output: &&Output| matches!(output, Output::Send { after: Some(WriteId(1)), .. });
@@ -11,7 +11,7 @@ fn prepares_wait_until_the_own_promise_is_durable() {
 }
 
 #[test]
-fn promises_of_others_do_not_make_up_for_the_own_promise() {
+fn candidate_needs_its_own_durable_promise_even_with_a_quorum_of_others() {
     let mut replica = Replica::new(config(), Durable::default());
     replica.handle_leader_assigned(b5(), set()).unwrap();
     take(&mut replica, B, Message::Promise(promise(Ballot::ZERO, 0)));
@@ -41,7 +41,7 @@ fn the_greatest_accepted_ballot_wins_over_the_longer_log() {
 }
 
 #[test]
-fn of_equal_ballots_the_longer_log_wins_and_the_own_one_ties() {
+fn with_equal_ballots_the_longer_log_wins_and_ties_prefer_the_local_log() {
     let mut replica = candidate(3);
     take(&mut replica, B, Message::Promise(promise(ballot(1, 9), 3)));
     assert_eq!(replica.role(), Role::Leader { ready: false, quorum: true }, "no copying");
@@ -58,7 +58,7 @@ fn of_equal_ballots_the_longer_log_wins_and_the_own_one_ties() {
 }
 
 #[test]
-fn entries_are_taken_from_the_chosen_source_only_and_not_beyond_it() {
+fn entries_from_another_source_or_beyond_the_sources_end_are_not_appended() {
     let mut replica = candidate(0);
     take(&mut replica, B, Message::Promise(promise(ballot(1, 9), 2)));
     let entries =
@@ -71,7 +71,7 @@ fn entries_are_taken_from_the_chosen_source_only_and_not_beyond_it() {
 }
 
 #[test]
-fn an_observer_neither_votes_nor_serves() {
+fn observer_does_not_vote_and_its_log_is_not_adopted() {
     let mut replica = Replica::new(config(), Durable::default());
     replica.handle_leader_assigned(b5(), set().with_observers(&[NodeId(7)])).unwrap();
     settle(&mut replica);
@@ -110,7 +110,7 @@ fn faulty(accepted_ballot: Ballot, end: u64, faulty_end: u64) -> Message {
 }
 
 #[test]
-fn what_is_faulty_is_waited_for() {
+fn candidate_waits_for_a_faulty_range_that_may_be_chosen() {
     let mut replica = candidate(3);
     take(&mut replica, B, faulty(ballot(1, 9), 3, 8));
     assert_eq!(replica.role(), Role::Candidate, "C may have accepted it, too");
@@ -125,7 +125,7 @@ fn what_is_faulty_is_waited_for() {
 }
 
 #[test]
-fn what_is_faulty_is_discarded_when_two_of_three_surely_never_accepted_it() {
+fn faulty_range_is_discarded_when_two_of_three_never_accepted_it() {
     let mut replica = candidate(3);
     take(&mut replica, B, faulty(ballot(1, 9), 3, 8));
     take(&mut replica, C, Message::Promise(promise(ballot(1, 9), 3)));
@@ -136,7 +136,7 @@ fn what_is_faulty_is_discarded_when_two_of_three_surely_never_accepted_it() {
 }
 
 #[test]
-fn faulty_claims_of_two_are_never_discarded() {
+fn range_that_is_faulty_on_two_of_three_is_never_discarded() {
     let mut replica = candidate(3);
     take(&mut replica, B, faulty(ballot(1, 9), 3, 8));
     take(&mut replica, C, faulty(ballot(1, 9), 2, 8));
@@ -147,7 +147,7 @@ fn faulty_claims_of_two_are_never_discarded() {
 }
 
 #[test]
-fn faulty_claims_under_an_older_ballot_are_answered_by_a_newer_log() {
+fn log_of_a_newer_ballot_supersedes_an_older_faulty_range() {
     let mut replica = candidate(3);
     let mut newer = promise(ballot(2, B.0), 9);
     newer.rounds.push(RoundStart { round: 2, base: 5 });
@@ -163,7 +163,7 @@ fn faulty_claims_under_an_older_ballot_are_answered_by_a_newer_log() {
 
 /// What was accepted by a corrupt replica alone cannot have been chosen.
 #[test]
-fn a_corrupt_replica_that_alone_accepted_the_latest_ballot_is_passed_over() {
+fn latest_ballot_is_skipped_if_only_a_corrupt_replica_accepted_it() {
     let mut replica = candidate(8);
     take(&mut replica, B, faulty(ballot(2, B.0), 3, 8));
     assert_eq!(replica.role(), Role::Candidate, "C may have accepted under ballot 2, too");
@@ -176,7 +176,7 @@ fn a_corrupt_replica_that_alone_accepted_the_latest_ballot_is_passed_over() {
 }
 
 #[test]
-fn one_that_accepted_the_latest_ballot_and_is_whole_tells_how_far_it_was_accepted() {
+fn intact_log_of_the_latest_ballot_determines_the_adopted_end() {
     let mut replica = candidate(8);
     take(&mut replica, B, faulty(ballot(2, B.0), 3, 8));
     take(&mut replica, C, Message::Promise(promise(ballot(2, B.0), 5)));
@@ -188,11 +188,11 @@ fn one_that_accepted_the_latest_ballot_and_is_whole_tells_how_far_it_was_accepte
 }
 
 #[test]
-fn an_older_ballot_is_not_passed_over_where_its_log_is_corrupt_as_well() {
+fn log_of_an_older_ballot_is_adopted_only_if_it_covers_possibly_chosen_ranges() {
     let mut replica = candidate(5);
     take(&mut replica, B, faulty(ballot(2, B.0), 3, 8));
     take(&mut replica, C, faulty(ballot(1, 9), 3, 8));
-    assert_eq!(replica.role(), Role::Candidate, "B and C may have had up to 8 chosen");
+    assert_eq!(replica.role(), Role::Candidate, "B and C may have chosen offsets up to 8");
 
     let mut replica = candidate(8);
     take(&mut replica, B, faulty(ballot(2, B.0), 3, 8));
@@ -200,13 +200,13 @@ fn an_older_ballot_is_not_passed_over_where_its_log_is_corrupt_as_well() {
     assert_eq!(
         (replica.role(), replica.log_end()),
         (Role::Leader { ready: false, quorum: true }, 8),
-        "all that anybody claims is here"
+        "the local log covers both faulty ranges"
     );
 }
 
-/// Batches chosen before the change needed nobody of the new voters.
+/// Batches may have been chosen before the reassignment, without any new voter.
 #[test]
-fn new_voters_deny_nothing_of_the_old_ones() {
+fn new_voters_cannot_rule_out_a_faulty_range_of_the_old_voters() {
     let mut replica = candidate(3);
     let joint = ReplicaSet::joint(&[ME, NodeId(4), NodeId(5)], &[ME, B, C]);
     replica.handle_leader_assigned(Ballot::new(6, ME), joint).unwrap();
@@ -217,7 +217,7 @@ fn new_voters_deny_nothing_of_the_old_ones() {
     for node in [4, 5] {
         take(&mut replica, NodeId(node), Message::Promise(under_6(promise(Ballot::ZERO, 0))));
     }
-    assert_eq!(replica.role(), Role::Candidate, "B and C may have had up to 8 chosen");
+    assert_eq!(replica.role(), Role::Candidate, "B and C may have chosen offsets up to 8");
     take(&mut replica, C, Message::Promise(under_6(promise(ballot(1, 9), 3))));
     assert_eq!(replica.role(), Role::Leader { ready: false, quorum: true });
 }
@@ -243,7 +243,7 @@ fn a_higher_round_ends_the_candidacy_and_an_equal_one_does_not() {
 }
 
 #[test]
-fn prepares_are_repeated_to_the_silent_and_the_faulty_only() {
+fn prepare_is_resent_only_to_unresponsive_and_faulty_replicas() {
     let mut replica = candidate(3);
     let prepared = |replica: &mut Replica| {
         settle(replica);
@@ -268,7 +268,7 @@ fn a_candidate_gives_up_on_a_source_that_died() {
     assert_eq!(replica.role(), Role::Follower, "another round may find another source");
 }
 
-/// As a rule a leader that died right after its promise was the only one to have its last batches.
+/// A leader that crashes right after its promise usually has the only copy of its last batches.
 #[test]
 fn a_silent_source_is_replaced_by_any_log_that_holds_everything_chosen() {
     let old = ballot(1, 9);
@@ -302,7 +302,7 @@ fn a_silent_source_is_replaced_by_any_log_that_holds_everything_chosen() {
 }
 
 #[test]
-fn a_source_that_lacks_what_is_decided_is_not_followed() {
+fn source_that_lacks_decided_batches_is_not_adopted() {
     let durable = Durable {
         promised: ballot(1, 9),
         accepted_ballot: ballot(1, 9),
@@ -317,5 +317,3 @@ fn a_source_that_lacks_what_is_decided_is_not_followed() {
     take(&mut replica, B, Message::Promise(promise(ballot(2, 9), 3)));
     assert_eq!((replica.role(), replica.log_end()), (Role::Candidate, 6));
 }
-
-// ---- phase 2: adoption -----------------------------------------------------------------------

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn the_adopted_log_is_decided_only_under_the_own_ballot() {
+fn adopted_log_is_decided_only_under_the_leaders_ballot() {
     let mut replica = candidate(4);
     take(&mut replica, B, Message::Promise(promise(ballot(1, 9), 4)));
     take(&mut replica, C, Message::Promise(promise(ballot(1, 9), 4)));
@@ -15,7 +15,7 @@ fn the_adopted_log_is_decided_only_under_the_own_ballot() {
 }
 
 #[test]
-fn the_own_acceptance_counts_when_its_promise_is_durable() {
+fn leaders_acceptance_counts_only_when_it_is_durable() {
     let mut replica = candidate(0);
     take(&mut replica, B, Message::Promise(promise(Ballot::ZERO, 0)));
     take(&mut replica, B, accepted(0));
@@ -25,7 +25,7 @@ fn the_own_acceptance_counts_when_its_promise_is_durable() {
 }
 
 #[test]
-fn a_late_promise_is_adopted_and_then_fed() {
+fn follower_that_promises_late_gets_adopt_and_then_accept() {
     let mut replica = leader();
     propose(&mut replica, 2);
     settle(&mut replica);
@@ -43,11 +43,11 @@ fn a_late_promise_is_adopted_and_then_fed() {
             _ => None,
         })
         .collect();
-    assert_eq!(kinds, vec![("adopt", 0, 0), ("accept", 0, 2)], "what it holds diverges");
+    assert_eq!(kinds, vec![("adopt", 0, 0), ("accept", 0, 2)], "the follower's log diverges");
 }
 
 #[test]
-fn a_follower_that_accepted_unheard_counts_at_once() {
+fn acceptance_reported_in_a_promise_counts_towards_the_quorum() {
     let mut replica = leader();
     propose(&mut replica, 3);
     settle(&mut replica);
@@ -58,7 +58,7 @@ fn a_follower_that_accepted_unheard_counts_at_once() {
 }
 
 #[test]
-fn an_amnesiac_follower_is_prepared_again() {
+fn follower_that_lost_its_promise_is_prepared_again() {
     let mut replica = leader();
     let nack = Message::Nack(Nack { ballot: b5(), promised: Ballot::ZERO });
     take(&mut replica, B, nack);
@@ -122,7 +122,7 @@ fn the_window_counts_bytes_but_lets_any_batch_through_alone() {
 }
 
 #[test]
-fn one_message_holds_no_more_than_its_size() {
+fn accepts_are_split_at_the_message_size() {
     let mut config = config();
     config.message_size = 200;
     let mut replica = leader_with(config);
@@ -146,7 +146,7 @@ fn a_slow_follower_neither_slows_the_quorum_nor_holds_memory() {
         assert_eq!(replica.decided_end(), end);
     }
     outputs(&mut replica);
-    // C wakes up: what was forgotten is read from the log.
+    // C responds again: the evicted batches are read from the log.
     take(&mut replica, C, accepted(4));
     let all = outputs(&mut replica);
     let [Output::Read { read, from: 4, end: 96, .. }] = all[..] else { panic!("{all:?}") };
@@ -155,7 +155,7 @@ fn a_slow_follower_neither_slows_the_quorum_nor_holds_memory() {
 }
 
 #[test]
-fn a_gap_is_filled_from_where_the_follower_stands() {
+fn leader_resends_from_a_reported_gap() {
     let mut replica = leader();
     propose(&mut replica, 1);
     propose(&mut replica, 1);
@@ -166,7 +166,7 @@ fn a_gap_is_filled_from_where_the_follower_stands() {
 }
 
 #[test]
-fn a_follower_that_lost_what_it_adopted_gets_all_of_it_again() {
+fn follower_that_lost_the_adopted_log_receives_it_again() {
     let mut config = config();
     config.window_batch_count = 2;
     let mut replica = candidate_with(config, 6);
@@ -200,11 +200,11 @@ fn reads_that_fail_or_come_late_do_no_harm() {
     replica.handle_read(read, vec![]).unwrap();
     assert_eq!(messages(&mut replica), vec![], "unreadable: the next tick tries again");
     replica.handle_read(read, batches(2..4, 5)).unwrap();
-    assert_eq!(messages(&mut replica), vec![], "answered already");
+    assert_eq!(messages(&mut replica), vec![], "the read has already completed");
 }
 
 #[test]
-fn a_read_that_does_not_fit_is_refused() {
+fn read_result_at_the_wrong_offset_is_rejected() {
     let mut config = config();
     config.cached_batch_count = 0;
     let mut replica = leader_with(config);
@@ -234,14 +234,14 @@ fn a_follower_below_the_log_start_is_told_to_begin_there() {
 }
 
 #[test]
-fn decided_is_told_once_when_the_pipeline_is_empty() {
+fn decide_is_sent_once_when_the_pipeline_is_empty() {
     let mut replica = leader();
     propose(&mut replica, 1);
     propose(&mut replica, 1);
     settle(&mut replica);
     take(&mut replica, B, accepted(1));
     let sent = messages(&mut replica);
-    assert_eq!(sent, vec![], "another accept is in flight, its answer will do");
+    assert_eq!(sent, vec![], "no Decide while another Accept is in flight");
     take(&mut replica, B, accepted(2));
     let sent = messages(&mut replica);
     assert!(matches!(&sent[..], [(B, Message::Decide(m))] if m.decided_end == 2), "{sent:?}");
@@ -250,7 +250,7 @@ fn decided_is_told_once_when_the_pipeline_is_empty() {
 }
 
 #[test]
-fn decided_is_told_lazily_by_the_next_accept_or_the_next_tick() {
+fn lazy_decided_end_is_sent_with_the_next_accept_or_tick() {
     let mut config = config();
     config.decide_lazily = true;
     let to_b = |replica: &mut Replica| -> Vec<Message> {
@@ -290,13 +290,13 @@ fn decided_is_told_lazily_by_the_next_accept_or_the_next_tick() {
     propose(&mut replica, 1);
     to_b(&mut replica);
     take(&mut replica, B, accepted(4));
-    assert_eq!(to_b(&mut replica), vec![], "the readers are gone");
+    assert_eq!(to_b(&mut replica), vec![], "the period for readers has expired");
 }
 
 // ---- time ------------------------------------------------------------------------------------
 
 #[test]
-fn a_silent_quorum_stops_proposals_and_any_contact_brings_them_back() {
+fn proposals_are_rejected_without_quorum_contact_until_it_returns() {
     let mut replica = leader();
     for _ in 0..config().check_quorum_ticks {
         replica.handle_tick();
@@ -334,7 +334,7 @@ fn an_idle_leader_is_silent_unless_heartbeats_are_on() {
 }
 
 #[test]
-fn an_unanswered_accept_is_followed_by_a_probe_not_by_itself() {
+fn unacknowledged_accept_triggers_a_probe_instead_of_a_resend() {
     let mut replica = leader();
     propose(&mut replica, 1);
     messages(&mut replica);
@@ -348,7 +348,7 @@ fn an_unanswered_accept_is_followed_by_a_probe_not_by_itself() {
     );
 }
 
-// ---- losing the lead -------------------------------------------------------------------------
+// ---- stepping down ------------------------------------------------------------------------------
 
 #[test]
 fn a_superseded_leader_steps_down_and_decides_nothing_more() {
@@ -364,7 +364,7 @@ fn a_superseded_leader_steps_down_and_decides_nothing_more() {
 }
 
 #[test]
-fn answers_of_another_ballot_are_ignored() {
+fn responses_for_another_ballot_are_ignored() {
     let mut replica = leader();
     propose(&mut replica, 1);
     settle(&mut replica);
@@ -374,7 +374,7 @@ fn answers_of_another_ballot_are_ignored() {
 }
 
 #[test]
-fn impossible_answers_are_refused() {
+fn inconsistent_responses_are_rejected() {
     let mut replica = leader();
     propose(&mut replica, 1);
     settle(&mut replica);

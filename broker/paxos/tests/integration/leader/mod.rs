@@ -98,7 +98,7 @@ fn propose(replica: &mut Replica, count: usize) {
     replica.handle_propose(&vec![proposal(); count]).expect("a ready leader");
 }
 
-/// The accepts among the messages to a node, as their offsets.
+/// The offset ranges of the `Accept` messages to `node`.
 fn accepts(messages: &[(NodeId, Message)], node: NodeId) -> Vec<(u64, u64)> {
     let to = messages.iter().filter(|(to, _)| *to == node);
     to.filter_map(|(_, message)| match message {
@@ -109,5 +109,3 @@ fn accepts(messages: &[(NodeId, Message)], node: NodeId) -> Vec<(u64, u64)> {
     })
     .collect()
 }
-
-// ---- phase 1 ---------------------------------------------------------------------------------

@@ -1,5 +1,5 @@
-//! The same check while replicas change. The controller takes each step at any time that its rule
-//! allows, whoever is alive; earlier leaders go on until they hear of it.
+//! Model checks of reassignments. The controller takes each step at any permitted time, regardless
+//! of which nodes are alive. Earlier leaders continue until they learn of it.
 
 use synod_paxos::Learn;
 
@@ -10,14 +10,14 @@ use super::*;
 struct Step {
     leader: u32,
     set: ReplicaSet,
-    /// Not before the leader of the step before has served.
+    /// Whether the step waits until the previous step's leader has been ready.
     waits: bool,
 }
 
 #[derive(Clone, Debug)]
 struct Changes {
     bounds: Bounds,
-    /// The first one is established.
+    /// The assignments in order. The first is complete in the initial state.
     steps: Vec<Step>,
     /// An adding replica that asks each voter once for what is decided.
     learner: Option<usize>,
@@ -26,7 +26,7 @@ struct Changes {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Changing {
     state: State,
-    /// Steps that were taken, and the last rounds that were led and served.
+    /// Number of steps taken. `led` and `served` are the last rounds with a leader and a ready one.
     taken: u32,
     led: u32,
     served: u32,
@@ -59,7 +59,7 @@ impl Model for Changes {
             Changing { state: self.bounds.first_state(), taken: 0, led: 1, served: 1, asked: 0 };
         if let Some(at) = self.learner {
             it.state.with(&self.bounds, at, |node| {
-                node.replica.as_mut().expect("it runs").set_learning(true);
+                node.replica.as_mut().expect("the replica is running").set_learning(true);
                 Effects::default()
             });
         }
@@ -138,7 +138,7 @@ impl Model for Changes {
 
 const WHOLE: &str = "the newest leader has all that is decided";
 
-/// A step that does not wait: leader, voters, voters before, observers.
+/// Builds a step that does not wait. `before` lists the old voters.
 fn step(leader: u32, voters: &[u32], before: &[u32], observers: &[u32]) -> Step {
     let nodes = |ids: &[u32]| ids.iter().copied().map(NodeId).collect::<Vec<_>>();
     Step {
@@ -148,7 +148,7 @@ fn step(leader: u32, voters: &[u32], before: &[u32], observers: &[u32]) -> Step 
     }
 }
 
-/// The steps lose nothing, and do if the one at `waits` is taken at once.
+/// Asserts that decided batches can be lost unless step `waits` waits, and that none is if it does.
 fn holds_only_if_it_waits(mut changes: Changes, waits: usize) {
     let hasty =
         changes.clone().checker().finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
@@ -160,7 +160,7 @@ fn holds_only_if_it_waits(mut changes: Changes, waits: usize) {
 }
 
 #[test]
-fn one_of_three_replicas_takes_over_with_a_crash() {
+fn shrinking_from_three_replicas_to_one_is_safe_with_a_crash() {
     let steps = vec![
         step(1, &[1, 2, 3], &[], &[]),
         step(3, &[3], &[1, 2, 3], &[]),
@@ -178,7 +178,7 @@ fn an_adding_replica_learns_from_any_replica_and_takes_over() {
 }
 
 #[test]
-fn each_of_two_replicas_goes_on_alone_in_turn() {
+fn alternating_the_sole_voter_of_two_replicas_is_safe() {
     for (one, other) in [(1, 2), (2, 1)] {
         let steps = vec![
             step(1, &[1, 2], &[], &[]),

@@ -2,18 +2,18 @@
 //! batches, messages lost and reordered at will, crashes that lose any suffix of the unsynced
 //! writes, corruption below the durability mark.
 //!
-//! What keeps the number of states down without leaving anything out:
+//! These reductions shrink the state space without losing coverage:
 //!
 //! * A message in flight may be delivered at any later time or never; so loss and reordering need
-//!   no actions of their own. What could only be ignored is taken off the network.
-//! * A crash restarts at once: a replica that is down is one that hears nothing.
-//! * Everything a follower or candidate says waits for its writes. So when they are synced does not
-//!   matter to anyone else, and losing all of them is the same as not having heard the message:
-//!   they are synced at once, or a crash keeps some, but not all, of what one message led to. (That
-//!   it does wait is checked, too.) A leader speaks before its own disk does; its writes wait until
-//!   they are synced or lost.
+//!   no actions of their own. Messages that can have no effect are removed.
+//! * A crashed replica restarts at once: being down is equivalent to receiving no messages.
+//! * Every message of a follower or candidate waits for its writes, which is checked too. So the
+//!   time of their sync is invisible to other replicas, and losing all of them is equivalent to
+//!   losing the input message. They are therefore synced at once, or a crash keeps a proper prefix
+//!   of one message's writes. A leader sends before its own writes are synced, so those stay
+//!   pending until a sync or a crash.
 //!
-//! Time does not pass: repetition by ticks is the random schedules' matter.
+//! The model has no ticks. The random schedules cover resends.
 //!
 //! `.ci/test slow model::` runs these checks. The larger bounds take from minutes to hours each,
 //! and gigabytes of memory:
@@ -71,9 +71,9 @@ struct State {
     proposals: u8,
     crashes: u8,
     corruptions: u8,
-    /// Some replica has cut a diverging tail.
+    /// Some replica has truncated a diverging tail.
     tail_cut: bool,
-    /// Some replica has given up what it may have accepted and cannot read.
+    /// Some replica has discarded a faulty range.
     faulty_given_up: bool,
     /// The first invariant that broke.
     broken: Option<&'static str>,
@@ -84,7 +84,7 @@ enum Action {
     AssignLeader(usize),
     Propose(usize),
     Deliver(Shared<Packet>),
-    /// … and crash with only so many of the writes that it led to.
+    /// Deliver, then crash, keeping only the given number of pending writes.
     DeliverAndCrash(Shared<Packet>, usize),
     Sync(usize),
     /// Node, writes that survive.
@@ -147,7 +147,7 @@ impl State {
         }
     }
 
-    /// Every decided batch is sworn to by a majority of the disks.
+    /// Whether a majority of the disks has each decided batch, or has it as faulty.
     fn nothing_is_lost(&self) -> bool {
         self.decided.iter().all(|batch| {
             self.nodes.iter().filter(|node| node.disk.swears_to(batch)).count() * 2 > COUNT
@@ -165,15 +165,15 @@ impl State {
         self.nodes.iter().filter(|node| leads(node)).all(|node| rounds.insert(promised(node).round))
     }
 
-    /// Nobody says what is not durable; promises cover acceptances.
+    /// Whether the accepted ballot is at most the promised ballot on every disk.
     fn disks_are_ordered(&self) -> bool {
         self.nodes.iter().all(|node| node.disk.accepted_ballot <= node.disk.promised)
     }
 }
 
-/// Whether delivering the packet could change anything. Not if it is an answer under a ballot that
-/// its receiver pursues no longer (none is ever taken up again), nor if all it could lead to is
-/// such an answer; nor if it tells a leader what it knows already.
+/// Whether delivering the packet could change any state. It cannot if it is a response for an
+/// abandoned ballot (ballots are never resumed), if it can only cause such a response, or if it
+/// gives a leader no new information.
 fn matters(nodes: &[Shared<Node>], packet: &Packet) -> bool {
     let ballot = packet.message.ballot();
     let pursued = pursues(&nodes[ballot.node.0 as usize - 1], ballot);
@@ -213,12 +213,12 @@ fn adopts_older_value(_: &Bounds, state: &State) -> bool {
     })
 }
 
-/// … that it did not have itself.
+/// A candidate copies a batch of an earlier round that it did not have.
 fn copies_older_value(_: &Bounds, state: &State) -> bool {
     state.network.iter().any(|packet| matches!(packet.message, Message::Entries(_)))
 }
 
-/// A leader's proposal is refused for a higher ballot.
+/// A leader's proposal is rejected because of a higher ballot.
 fn superseded_leader_refused(_: &Bounds, state: &State) -> bool {
     state.network.iter().any(|packet| {
         let node = &state.nodes[packet.to];
@@ -238,17 +238,17 @@ fn crashed_within_adopt(_: &Bounds, state: &State) -> bool {
         })
 }
 
-/// A diverging tail is cut, and nothing else.
+/// A replica has truncated a diverging tail.
 fn diverging_tail_cut(_: &Bounds, state: &State) -> bool {
     state.tail_cut
 }
 
-/// A leader has discarded what a replica lost, for the others surely never accepted it.
+/// A faulty range was discarded because the other replicas never accepted it.
 fn faulty_discarded(_: &Bounds, state: &State) -> bool {
     state.faulty_given_up && state.decided.is_empty()
 }
 
-/// A candidate has a quorum of promises and waits because of what is faulty.
+/// A candidate has a quorum of promises and waits because of a faulty range.
 fn faulty_waited_for(_: &Bounds, state: &State) -> bool {
     state.nodes.iter().any(|node| {
         node.replica.as_ref().is_some_and(|r| {
@@ -318,7 +318,7 @@ impl Bounds {
                 let ballot = self.assignments[which];
                 state.assigned |= 1 << which;
                 state.with(self, ballot.node.0 as usize - 1, |node| {
-                    // A stale leader assignment is refused, and that is that.
+                    // Rejecting a stale leader assignment is not a violation.
                     let effects = node.assign_leader(ballot, Bounds::set());
                     Effects { refused: false, ..effects }
                 });
@@ -397,7 +397,7 @@ impl Model for Bounds {
                 actions.push(Action::Sync(at));
             }
             if state.crashes < self.crash_count {
-                // Losing nothing is a crash, too; it matters to a leader or candidate.
+                // Include a crash that loses no write: it still ends a leadership or candidacy.
                 actions.extend((0..=pending).map(|kept| Action::Crash(at, kept)));
                 if state.corruptions < self.corruption_count && pending == 0 {
                     let count = node.disk.log.batches.len();
@@ -437,10 +437,10 @@ impl Model for Bounds {
     }
 }
 
-/// What to call a situation, and how to tell it.
+/// A situation's name and its predicate.
 type Situation = (&'static str, fn(&Bounds, &State) -> bool);
 
-/// The situations that a check has to come upon. Surviving them proves little if it never does.
+/// Situations that a check must reach, so that it does not pass vacuously.
 const ADOPTED: &str = "an older value is adopted";
 const COPIED: &str = "an older value is copied";
 const DECIDED_LATER: &str = "a batch is decided under a later ballot";
@@ -480,7 +480,7 @@ fn check(bounds: Bounds) {
 
 #[test]
 #[ignore = "slow"]
-fn a_leader_and_a_competitor_with_two_batches_and_a_crash() {
+fn leader_and_candidate_are_safe_with_two_batches_and_a_crash() {
     check(Bounds {
         proposal_count: 2,
         must_reach: &[ADOPTED, COPIED, DECIDED_LATER, REFUSED, TWO_DECIDED, CUT],
@@ -490,7 +490,7 @@ fn a_leader_and_a_competitor_with_two_batches_and_a_crash() {
 
 #[test]
 #[ignore = "slow"]
-fn two_competitors_from_nothing_with_two_batches() {
+fn two_candidates_from_empty_state_are_safe_with_two_batches() {
     check(Bounds {
         proposal_count: 2,
         crash_count: 0,
@@ -501,7 +501,7 @@ fn two_competitors_from_nothing_with_two_batches() {
 
 #[test]
 #[ignore = "slow"]
-fn two_competitors_from_nothing_with_a_crash() {
+fn two_candidates_from_empty_state_are_safe_with_a_crash() {
     check(Bounds {
         must_reach: &[ADOPTED, COPIED, DECIDED_LATER, REFUSED, CRASHED],
         ..bounds(false, &[ballot(1, 1), ballot(2, 2)])
@@ -510,7 +510,7 @@ fn two_competitors_from_nothing_with_a_crash() {
 
 #[test]
 #[ignore = "slow"]
-fn three_ballots_and_a_crash() {
+fn three_ballots_are_safe_with_a_crash() {
     check(Bounds {
         must_reach: &[ADOPTED, COPIED, DECIDED_LATER, REFUSED, CRASHED],
         ..bounds(true, &[ballot(2, 2), ballot(3, 3)])
@@ -519,7 +519,7 @@ fn three_ballots_and_a_crash() {
 
 #[test]
 #[ignore = "slow"]
-fn corruption_below_the_mark() {
+fn corruption_below_the_durability_mark_loses_no_decided_batch() {
     for assignments in [vec![ballot(2, 1)], vec![ballot(2, 1), ballot(3, 2)]] {
         check(Bounds {
             corruption_count: 1,
@@ -546,8 +546,8 @@ fn planted_bugs_are_found() {
     ];
     for (bug, bounds) in cases {
         let bounds = Bounds { bug: Some(bug), must_reach: &[], ..bounds };
-        // One that is found ends the search at once; the bound is for one that is not. A bug may as
-        // well trip an assertion in the disk or the core: that counts, too.
+        // The search stops at the first violation; the state limit applies if there is none. A
+        // failed assertion in the disk or the core also counts as finding the bug.
         let search = || {
             let finish = HasDiscoveries::AnyFailures;
             let checker = bounds.checker().threads(1).finish_when(finish);

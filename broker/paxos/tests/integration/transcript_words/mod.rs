@@ -1,4 +1,4 @@
-//! How transcripts put outputs, messages and nodes into words.
+//! Text formatting of outputs, messages and nodes for transcripts.
 
 use synod_paxos::{Batch, Message, Output, Role};
 
