@@ -1,4 +1,4 @@
-//! Where each field of a header lies. They stand back to back, as big-endian numbers.
+//! Layout of the batch header. Fields are big-endian integers without padding.
 
 use std::marker::PhantomData;
 
@@ -7,7 +7,7 @@ use crate::HEADER_SIZE;
 /// A field of a header, which holds a `T`.
 #[derive(Clone, Copy, Debug)]
 pub struct Field<T> {
-    /// Where it begins.
+    /// Byte position in the header.
     pub position: usize,
     kind: PhantomData<T>,
 }
@@ -22,13 +22,13 @@ pub const LEADER_EPOCH: Field<i32> = Field::at(12);
 pub const MAGIC: Field<i8> = Field::at(16);
 /// CRC-32C of all that follows this field.
 pub const CRC: Field<u32> = Field::at(17);
-/// Bits; changed by the broker where it sets the time.
+/// Attribute bits. The broker changes them for `LogAppendTime`.
 pub const ATTRIBUTES: Field<i16> = Field::at(21);
 /// Offset of the last record relative to the first.
 pub const LAST_OFFSET_DELTA: Field<i32> = Field::at(23);
 /// Milliseconds since 1970 that the records' timestamps are relative to.
 pub const BASE_TIMESTAMP: Field<i64> = Field::at(27);
-/// Greatest timestamp of the records; changed by the broker where it sets the time.
+/// Greatest timestamp of the records. The broker sets it for `LogAppendTime`.
 pub const MAX_TIMESTAMP: Field<i64> = Field::at(35);
 /// The idempotent producer; negative for none.
 pub const PRODUCER_ID: Field<i64> = Field::at(43);
@@ -41,7 +41,7 @@ pub const RECORD_COUNT: Field<i32> = Field::at(57);
 
 impl<T> Field<T> {
     const fn at(position: usize) -> Self {
-        assert!(position + size_of::<T>() <= HEADER_SIZE, "a field lies in the header");
+        assert!(position + size_of::<T>() <= HEADER_SIZE, "field outside the header");
         Self { position, kind: PhantomData }
     }
 }

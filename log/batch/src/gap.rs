@@ -1,7 +1,7 @@
 //! Gaps: empty batches that stand for records which compaction has removed.
 //!
-//! They keep a log whole: every offset lies in a batch, and every batch begins where the one before
-//! ended.
+//! They keep a log contiguous: every offset lies in a batch, and every batch begins where the one
+//! before ended.
 
 use std::ops::Range;
 
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use crate::{Batch, BatchHeader, HEADER_SIZE, LENGTH_PREFIX_SIZE, MAGIC, field};
 
 impl BatchHeader {
-    /// Whether the batch tells nothing but which offsets are without a record.
+    /// Whether this is a gap: a non-control batch without records or a producer id.
     #[must_use]
     pub fn is_gap(&self) -> bool {
         self.record_count() == 0 && self.producer_id().is_none() && !self.is_control()
@@ -18,14 +18,14 @@ impl BatchHeader {
 }
 
 impl Batch {
-    /// Most offsets that a gap covers.
+    /// Maximum number of offsets that one gap covers.
     pub const GAP_LENGTH: u64 = 1 << 31;
 
-    /// The batch that says that these offsets have no record any more.
+    /// Creates a gap that covers `offsets`.
     #[must_use]
     pub fn gap(offsets: &Range<u64>, leader_epoch: i32) -> Batch {
         let length = offsets.end.saturating_sub(offsets.start);
-        assert!(length > 0 && length <= Self::GAP_LENGTH, "a gap has a length");
+        assert!(length > 0 && length <= Self::GAP_LENGTH, "gap length out of range");
         let mut header = [0; HEADER_SIZE];
         field::BASE_OFFSET.put(&mut header, offsets.start.cast_signed());
         field::BATCH_LENGTH.put(&mut header, (HEADER_SIZE - LENGTH_PREFIX_SIZE) as i32);

@@ -1,7 +1,7 @@
 //! A Kafka record batch (format 2): a header of 61 bytes, and the records, compressed or not.
 //!
 //! The log, the codec and the broker read and write headers with this code alone; [`field`] has
-//! their layout. Any bytes are parsed or refused, and none is a panic.
+//! their layout. Malformed input returns an error and never panics.
 
 use std::fmt;
 use std::io::IoSlice;
@@ -31,7 +31,7 @@ const _: () = assert!(LENGTH_PREFIX_SIZE == field::BATCH_LENGTH.position + size_
 const _: () = assert!(CRC_START == field::CRC.position + size_of::<u32>());
 const _: () = assert!(HEADER_SIZE == field::RECORD_COUNT.position + size_of::<i32>());
 
-/// Attribute bits that tell the compression codec.
+/// Attribute bits that select the compression codec.
 pub const CODEC_MASK: i16 = 0b111;
 /// Attribute bit: the timestamps are the broker's time of appending.
 pub const LOG_APPEND_TIME_BIT: i16 = 1 << 3;
@@ -42,25 +42,25 @@ pub const CONTROL_BIT: i16 = 1 << 5;
 /// Attribute bit: the base timestamp is a delete horizon, set by compaction.
 pub const DELETE_HORIZON_BIT: i16 = 1 << 6;
 
-/// From this size of the records on, a checksum is not computed over them again if only the header
-/// has changed: to combine checksums takes as long as to compute one of about this size.
+/// Body size from which a header change updates the checksum by CRC combination instead of
+/// recomputing it. Combining costs about as much as checksumming this many bytes.
 const COMBINED_SIZE: usize = 512 * 1024;
 
-/// Least batch length of this format: the rest of a header.
+/// Minimum batch length in this format: the header without the length prefix.
 const LENGTH_MIN: i32 = (HEADER_SIZE - LENGTH_PREFIX_SIZE) as i32;
 
-/// Least batch length of any format.
+/// Minimum batch length in any format.
 const OLD_LENGTH_MIN: i32 = 14;
 
-/// Why bytes are not a batch.
+/// Why a batch is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
     /// The bytes end before the batch does.
     #[error("a batch of {needed} bytes is truncated to {available}")]
     Incomplete {
-        /// Size of the whole batch, or of its header if not even that is there.
+        /// Size of the whole batch, or of the header if that is incomplete too.
         needed: usize,
-        /// Bytes that are there.
+        /// Number of bytes available.
         available: usize,
     },
     /// The batch length is negative or too small for a header.
@@ -80,32 +80,32 @@ pub enum BatchError {
     /// The content does not match its checksum.
     #[error("checksum {computed:#010x} instead of {stored:#010x}")]
     BadChecksum {
-        /// What the header says.
+        /// The checksum in the header.
         stored: u32,
-        /// What the content gives.
+        /// The checksum computed from the content.
         computed: u32,
     },
 }
 
-/// What the header of this whole batch should have as its checksum.
+/// Computes the checksum of a complete encoded batch.
 #[must_use]
 pub fn checksum(batch: &[u8]) -> u32 {
     crc_fast::crc32_iscsi(batch.get(CRC_START..).unwrap_or_default())
 }
 
-/// The first [`HEADER_SIZE`] bytes of a batch, checked for form.
+/// The first [`HEADER_SIZE`] bytes of a batch, validated except for the checksum.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct BatchHeader([u8; HEADER_SIZE]);
 
 impl BatchHeader {
-    /// Takes the header at the beginning of `bytes`. Looks at form only: the checksum covers the
-    /// records too and is checked by [`Batch::verify_crc`].
+    /// Parses the header at the beginning of `bytes`. Validates only its structure: the checksum
+    /// covers the records too and is checked by [`Batch::verify_crc`].
     ///
     /// # Errors
-    /// Every [`BatchError`] except `BadChecksum`; `Incomplete` only if the header itself is cut.
+    /// Every [`BatchError`] except `BadChecksum`; `Incomplete` only if the header is truncated.
     pub fn parse(bytes: &[u8]) -> Result<Self, BatchError> {
         let Some(raw) = bytes.first_chunk::<HEADER_SIZE>() else {
-            // An older format is named as such, however short its messages are.
+            // Report an older format as `BadMagic` even if it is shorter than a v2 header.
             return Err(match bytes.get(field::MAGIC.position).map(|magic| *magic as i8) {
                 Some(magic) if magic != MAGIC => BatchError::BadMagic(magic),
                 _ => BatchError::Incomplete { needed: HEADER_SIZE, available: bytes.len() },
@@ -130,7 +130,7 @@ impl BatchHeader {
         Ok(header)
     }
 
-    /// The same for a batch that has to be there as a whole.
+    /// Like [`BatchHeader::parse`], but also requires `bytes` to contain the whole batch.
     ///
     /// # Errors
     /// Every [`BatchError`] except `BadChecksum`.
@@ -243,7 +243,7 @@ impl BatchHeader {
         field::LAST_OFFSET_DELTA.of(&self.0)
     }
 
-    /// Timestamp that the records' are relative to, in milliseconds since the epoch.
+    /// Base for the records' timestamp deltas, in milliseconds since the epoch.
     #[must_use]
     pub fn base_timestamp(&self) -> i64 {
         field::BASE_TIMESTAMP.of(&self.0)
@@ -280,7 +280,7 @@ impl BatchHeader {
         (sum % (i64::from(i32::MAX) + 1)) as i32
     }
 
-    /// How many records there are, as the producer says.
+    /// Number of records, as declared by the producer.
     #[must_use]
     pub fn record_count(&self) -> i32 {
         field::RECORD_COUNT.of(&self.0)
@@ -305,7 +305,7 @@ impl fmt::Debug for BatchHeader {
     }
 }
 
-/// One batch: its header, changeable, and its records, shared with wherever they came from.
+/// A record batch: a mutable copy of the header, and records that share the source buffer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
     header: BatchHeader,
@@ -320,7 +320,7 @@ impl Batch {
     pub fn parse(mut bytes: Bytes) -> Result<(Self, Bytes), BatchError> {
         let header = BatchHeader::parse_whole(&bytes)?;
         let rest = bytes.split_off(header.size());
-        assert!(header.size() >= HEADER_SIZE, "a batch has a whole header");
+        assert!(header.size() >= HEADER_SIZE, "batch smaller than its header");
         bytes.advance(HEADER_SIZE);
         Ok((Self { header, body: bytes }, rest))
     }
@@ -370,14 +370,14 @@ impl Batch {
         self.header.check_crc(self.computed_crc())
     }
 
-    /// Gives the batch its place in the log. The checksum stays valid.
+    /// Sets the base offset and leader epoch. The checksum stays valid.
     pub fn stamp(&mut self, base_offset: u64, leader_epoch: i32) {
         field::BASE_OFFSET.put(&mut self.header.0, base_offset.cast_signed());
         field::LEADER_EPOCH.put(&mut self.header.0, leader_epoch);
     }
 
-    /// Makes `timestamp_ms` the time of all records, as topics with log append time ask for, and
-    /// computes the checksum again. The caller has verified the old one.
+    /// Sets the timestamp of all records, for topics with `LogAppendTime`, and updates the
+    /// checksum. The caller must have verified the old checksum.
     pub fn set_log_append_time(&mut self, timestamp_ms: i64) {
         let before = self.header;
         let attributes = self.header.attributes() | LOG_APPEND_TIME_BIT;
@@ -391,7 +391,7 @@ impl Batch {
             let change = (header_crc(&before) ^ header_crc(&self.header)).into();
             let (crc, size) = (before.crc().into(), self.body.len() as u64);
             let crc = crc_fast::checksum_combine(CrcAlgorithm::Crc32Iscsi, change, crc, size);
-            debug_assert_eq!(crc as u32, self.computed_crc(), "the checksum was right before");
+            debug_assert_eq!(crc as u32, self.computed_crc(), "the old checksum was invalid");
             crc as u32
         };
         field::CRC.put(&mut self.header.0, crc);

@@ -10,8 +10,8 @@ use crate::{
 /// Bytes of a marker's record.
 const RECORD_SIZE: usize = 32;
 
-/// The record, but for its type, the coordinator's epoch and the number. Sizes are variable-size
-/// numbers, twice as large as what they count.
+/// Template of the record, with zeros for the type, coordinator epoch and transaction number.
+/// Lengths are zigzag varints, so each is encoded as twice its value.
 const RECORD: [u8; RECORD_SIZE] = *b"\x3e\0\0\0\
     \x08\0\0\0\0\
     \x0c\0\0\0\0\0\0\
@@ -30,12 +30,12 @@ pub struct Marker {
     pub producer_id: i64,
     /// The producer's epoch from now on.
     pub producer_epoch: i16,
-    /// Whether what it wrote counts.
+    /// True for a commit, false for an abort.
     pub is_commit: bool,
-    /// The round of the coordinator that decided so.
+    /// Epoch (round) of the coordinator that ended the transaction.
     pub coordinator_epoch: i32,
-    /// Of two transactions of a producer the later one has the greater number; 0: not known.
-    /// Kafka's readers pass over the header that has it.
+    /// Transaction number, increasing for each producer; 0 if unknown. It is stored in a record
+    /// header, which Kafka's clients ignore.
     pub number: u64,
 }
 
@@ -63,7 +63,7 @@ impl Marker {
     /// Size of a marker's batch.
     pub const BATCH_SIZE: usize = HEADER_SIZE + RECORD_SIZE;
 
-    /// The batch that holds this marker alone. The leader gives it its place.
+    /// Encodes the marker as a control batch. The leader sets its offset and leader epoch.
     #[must_use]
     pub fn batch(&self, timestamp_ms: i64) -> Batch {
         let mut record = RECORD;

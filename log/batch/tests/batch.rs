@@ -1,4 +1,4 @@
-//! Headers against bytes that Apache Kafka wrote, and against any bytes.
+//! Tests of header parsing, with a batch written by Apache Kafka and with arbitrary bytes.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -9,7 +9,7 @@ use synod_batch::{
 /// Three records at offset 42, as Kafka's Java classes write them.
 const KAFKA: &[u8] = include_bytes!("kafka.batch");
 
-/// The same bytes with another value in one field.
+/// A copy of `KAFKA` with `value` written at `position`.
 fn with<const N: usize>(position: usize, value: [u8; N]) -> Bytes {
     let mut bytes = KAFKA.to_vec();
     bytes[position..position + N].copy_from_slice(&value);
@@ -21,7 +21,7 @@ fn parse(bytes: &Bytes) -> Result<Batch, BatchError> {
 }
 
 #[test]
-fn fields_lie_where_kafka_puts_them() {
+fn header_fields_match_a_batch_written_by_kafka() {
     let (batch, rest) = Batch::parse(KAFKA.into()).expect("a batch");
     assert!(rest.is_empty());
     batch.verify_crc().expect("intact");
@@ -50,12 +50,12 @@ fn stamping_keeps_the_checksum_and_log_append_time_renews_it() {
     let bytes = Bytes::from(KAFKA);
     let mut batch = parse(&bytes).expect("a batch");
     batch.stamp(1 << 40, 17);
-    batch.verify_crc().expect("the checksum leaves both out");
+    batch.verify_crc().expect("the checksum covers neither field");
     assert_eq!((batch.base_offset(), batch.end_offset()), (1 << 40, (1 << 40) + 3));
     assert_eq!(batch.leader_epoch(), 17);
     assert_eq!(batch.body().as_ptr(), bytes[HEADER_SIZE..].as_ptr(), "no copy");
     batch.set_log_append_time(99);
-    batch.verify_crc().expect("renewed");
+    batch.verify_crc().expect("checksum is updated");
     assert!(batch.header().is_log_append_time());
     assert_eq!((batch.header().max_timestamp(), batch.header().compression()), (99, 4));
     assert_eq!(parse(&batch.to_bytes()).as_ref(), Ok(&batch));
@@ -73,12 +73,12 @@ fn a_large_batch_gets_log_append_time_without_reading_its_records() {
     let mut batch = parse(&bytes.into()).expect("a batch");
     batch.verify_crc().expect("valid");
     batch.set_log_append_time(1_700_000_000_123);
-    batch.verify_crc().expect("renewed");
+    batch.verify_crc().expect("checksum is updated");
     assert_ne!(batch.header().crc(), crc);
 }
 
 #[test]
-fn batches_lie_back_to_back() {
+fn consecutive_batches_are_parsed_one_by_one() {
     let bytes = [KAFKA, KAFKA, &[0; 70]].concat();
     let (_, rest) = Batch::parse(bytes.into()).expect("the first");
     let (_, rest) = Batch::parse(rest).expect("the second");
@@ -86,7 +86,7 @@ fn batches_lie_back_to_back() {
 }
 
 #[test]
-fn cuts_and_flips_are_noticed() {
+fn truncation_and_bit_flips_are_detected() {
     for size in 0..KAFKA.len() {
         let needed = if size < HEADER_SIZE { HEADER_SIZE } else { KAFKA.len() };
         let cut = Err(BatchError::Incomplete { needed, available: size });
@@ -98,7 +98,7 @@ fn cuts_and_flips_are_noticed() {
                 Ok((batch, rest)) => batch.verify_crc().is_err() || !rest.is_empty(),
                 Err(_) => true,
             };
-            // Who reads a batch checks what the checksum leaves out: base offset and leader epoch.
+            // The checksum omits the base offset and leader epoch; readers check those themselves.
             assert_eq!(noticed, !matches!(position, 0..8 | 12..16), "{position}, bit {bit}");
         }
     }
@@ -118,12 +118,12 @@ fn each_bad_field_has_its_error() {
         let error = BatchError::BadCount { field, value: -1 };
         assert_eq!(parse(&with(position, [0xff; 4])), Err(error));
     }
-    let corrupted = parse(&with(0, [0xff; 8])).expect("form only");
+    let corrupted = parse(&with(0, [0xff; 8])).expect("the base offset is not validated");
     assert_eq!(corrupted.end_offset(), u64::MAX);
 }
 
 proptest! {
-    /// Every field keeps what is written to it, and all together are the whole header.
+    /// Copying every field reproduces the whole header.
     #[test]
     fn fields_neither_overlap_nor_leave_gaps(raw in any::<[u8; HEADER_SIZE]>()) {
         let mut copy = [0; HEADER_SIZE];
@@ -136,12 +136,12 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_parsed_or_refused(
+    fn arbitrary_bytes_are_parsed_or_rejected_without_a_panic(
         mut bytes in proptest::collection::vec(any::<u8>(), 0..200),
         length in -1..200i32,
         is_current in any::<bool>(),
     ) {
-        // Most of what is random would end at the first two fields.
+        // Most random inputs would otherwise fail on the length or the magic byte.
         if is_current && bytes.len() >= HEADER_SIZE {
             bytes[8..12].copy_from_slice(&length.to_be_bytes());
             bytes[16] = 2;
