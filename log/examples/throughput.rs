@@ -37,7 +37,7 @@ fn main() {
     }
 }
 
-/// Each append synced before the next.
+/// Measures latency when each append is synced before the next.
 fn measure_latency(storage: &Arc<dyn Storage>, dir: &Path, size: usize) {
     let mut log = create(storage, &dir.join(format!("latency-{size}")));
     let pool = SyncPool::spawn(2).unwrap();
@@ -68,7 +68,7 @@ fn measure_latency(storage: &Arc<dyn Storage>, dir: &Path, size: usize) {
     println!("append+sync {size:>8} B: p50 {:>5} p99 {:>5} µs, {rate:>7.1} MB/s", at(50), at(99));
 }
 
-/// Appends of a mebibyte, with one sync out at a time on the pool, then reads it all back.
+/// Measures 1 MiB appends with one sync in flight at a time, then reads the log back.
 fn measure_bulk(storage: &Arc<dyn Storage>, dir: &Path, batch_size: usize) {
     let mut log = create(storage, &dir.join(format!("bulk-{batch_size}")));
     let pool = SyncPool::spawn(2).unwrap();

@@ -1,4 +1,4 @@
-//! What must hold for any bytes. Used by the fuzz targets and by `cargo test`, which replays the
+//! Invariants for arbitrary input. Used by the fuzz targets and by `cargo test`, which replays the
 //! corpus.
 
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ const PARTITION: PartitionKey = PartitionKey { topic: [7; 16], partition: 0 };
 /// The owner that the corpus is written for.
 const OWNER: Identity = Identity { cluster_id: ClusterId([3; 16]), node_id: 1 };
 
-/// Any file opens or is refused; what opens opens again, saying the same.
+/// Opens `content` as a journal. If it opens, it must reopen after a crash with the same state.
 pub(crate) fn journal(content: &[u8]) -> bool {
     let disk = MemoryStorage::new(0);
     let path = Path::new("/journal");
@@ -31,14 +31,15 @@ pub(crate) fn journal(content: &[u8]) -> bool {
     let found = first.partitions().clone();
     drop(first);
     disk.crash();
-    let (second, again) = open().expect("what opened once opens again");
+    let (second, again) = open().expect("the journal reopens");
     assert_eq!(second.partitions(), &found);
     assert_eq!(again.incarnation, report.incarnation + 1);
     assert_eq!((again.torn_size, again.mended_count), (0, 0), "repaired the first time");
     true
 }
 
-/// Any two files are replayed or refused; what is replayed leaves no file, and an intact log.
+/// Replays `content` as two WAL files. A successful replay must remove them and leave an intact
+/// log.
 pub(crate) fn wal(content: &[u8]) -> bool {
     let disk: Arc<dyn Storage> = Arc::new(MemoryStorage::new(0));
     let claim = ClusterClaim::Expect(OWNER.cluster_id);
@@ -64,7 +65,7 @@ pub(crate) fn wal(content: &[u8]) -> bool {
     replayed
 }
 
-/// Any bytes are batches followed by an error; what parses keeps its bytes.
+/// Parses `content` as batches up to the first error. Each must encode to its original bytes.
 pub(crate) fn batch(content: &[u8]) {
     let mut rest = bytes::Bytes::copy_from_slice(content);
     let mut position = 0;

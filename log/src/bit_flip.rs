@@ -34,7 +34,7 @@ struct Correction {
 /// durability mark. Returns whether it did. Reads the whole log, which must not be open.
 ///
 /// # Errors
-/// The correction could not be written. Read errors are left to whoever opens the log.
+/// The correction could not be written. Read errors surface later, when the log is opened.
 pub fn correct(storage: &Arc<dyn Storage>, dir: &Path, mark: u64) -> LogResult<bool> {
     let Some(Correction { path, position, byte }) = find(storage, dir, mark) else {
         return Ok(false);
@@ -66,7 +66,7 @@ fn find(storage: &Arc<dyn Storage>, dir: &Path, mark: u64) -> Option<Correction>
                 None if correction.is_some() => return None,
                 None => {
                     let (at, header) = flip_back(rest, offset, &epochs)?;
-                    // Without a later batch to confirm it, the history may be what is wrong.
+                    // Without a later batch to confirm it, the epoch history may be the wrong one.
                     if LEADER_EPOCH.contains(&at) && header.end_offset() >= mark {
                         return None;
                     }

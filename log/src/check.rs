@@ -1,4 +1,4 @@
-//! Looking into a log's files from outside, for tools: nothing is opened for writing or repaired.
+//! Read-only inspection of a log's files, for tools. Nothing is repaired.
 //!
 //! The log may be in use by a running broker; then the end of the last segment may be caught in the
 //! middle of an append.
@@ -19,14 +19,14 @@ use crate::start::StartFile;
 use crate::storage::{Access, File, Storage, find_nonzero, read_file};
 use crate::walk::{Frame, Walker};
 
-/// Behind so many zeros nothing is looked for: recovery leaves what it finds there, old bytes that
-/// count as unused.
+/// The search for batches stops after this many consecutive zeros. Recovery leaves older bytes
+/// beyond that distance in place and treats them as unused.
 const ZEROS_LOOKED_BEHIND: u64 = 64 << 10;
 
-/// One thing found in a segment file, in order of position.
+/// An item of a segment file. Items are returned in order of position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Found {
-    /// A batch whose header is in order.
+    /// A batch with a valid header.
     Batch {
         /// Where it begins, bytes.
         position: u64,
@@ -35,7 +35,7 @@ pub enum Found {
         /// What is wrong with its records, if anything.
         corruption: Option<Corruption>,
     },
-    /// Bytes that are no batch. The next batch is the next intact one behind them, if there is one.
+    /// Bytes that are not a batch. The scan continues at the next intact batch, if there is one.
     Bad {
         /// Where they begin, bytes.
         position: u64,
@@ -44,16 +44,16 @@ pub enum Found {
         /// What is wrong.
         corruption: Corruption,
     },
-    /// Zeros up to the end of the file: space that is prepared and not used.
+    /// Zeros up to the end of the file: preallocated, unused space.
     Unused {
         /// Where they begin, bytes.
         position: u64,
-        /// How many there are.
+        /// Their size in bytes.
         size: u64,
     },
 }
 
-/// The content of one segment file, found step by step with every checksum checked.
+/// A sequential scan of one segment file that verifies every checksum.
 #[derive(Debug)]
 pub struct SegmentDump {
     file: Arc<dyn File>,
@@ -79,7 +79,7 @@ impl SegmentDump {
         Ok(Self { file, path: path.to_owned(), position: 0, offset: base, ended: false })
     }
 
-    /// The next thing in the file; `None` at its end.
+    /// Returns the next item, or `None` at the end of the file.
     ///
     /// # Errors
     /// [`LogError::Io`] when the file cannot be read at all.
@@ -121,29 +121,29 @@ impl SegmentDump {
     }
 
     fn go_to(&mut self, walker: &Walker<'_>) {
-        assert!(self.ended || walker.position() > self.position, "each step goes forward");
+        assert!(self.ended || walker.position() > self.position, "the scan made no progress");
         (self.position, self.offset) = (walker.position(), walker.offset());
     }
 
-    /// Goes on at the next intact batch behind what the walker stands at.
+    /// Skips to the next intact batch after the walker's position.
     fn go_behind(&mut self, walker: &mut Walker<'_>) {
         self.ended = !walker.find_intact();
         self.go_to(walker);
     }
 }
 
-/// What was found about one segment.
+/// The result of checking one segment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SegmentReport {
     /// The data file.
     pub path: PathBuf,
     /// Offset in its name.
     pub base_offset: u64,
-    /// Offset behind its last intact batch.
+    /// Offset after its last intact batch.
     pub end_offset: u64,
     /// How many intact batches there are.
     pub batch_count: u64,
-    /// How many records they say to have.
+    /// Number of records, according to the batch headers.
     pub record_count: u64,
     /// Bytes of batches.
     pub size: u64,
@@ -151,7 +151,7 @@ pub struct SegmentReport {
     pub file_size: u64,
     /// Greatest timestamp, milliseconds.
     pub max_timestamp: Option<i64>,
-    /// Whether the index file has a footer that fits.
+    /// Whether the index file has a valid footer.
     pub is_sealed: bool,
 }
 
@@ -164,8 +164,8 @@ pub struct Problem {
     pub position: u64,
     /// What is wrong.
     pub what: String,
-    /// True if records may be lost or wrong; false for a hint that the next start makes again, and
-    /// for bytes at the log's end that may never have been acknowledged.
+    /// True if records may be lost or wrong; false for derived data that the next startup rebuilds,
+    /// and for bytes at the log's end that may never have been acknowledged.
     pub is_serious: bool,
 }
 
@@ -174,7 +174,7 @@ pub struct Problem {
 pub struct DirReport {
     /// The durable log start.
     pub start: u64,
-    /// Offset behind the last intact batch of the last segment.
+    /// Offset after the last intact batch of the last segment.
     pub end: u64,
     /// All segments, ascending.
     pub segments: Vec<SegmentReport>,
@@ -223,7 +223,7 @@ pub fn check_dir(
     let epochs = epochs.map(|d| d.history);
     let bases: Vec<u64> =
         entries.iter().filter_map(|e| parse_file_name(&e.name, LOG_SUFFIX)).collect();
-    debug_assert!(bases.is_sorted(), "a segment is followed by the next one");
+    debug_assert!(bases.is_sorted(), "segments are not sorted");
     for (i, base) in bases.iter().enumerate() {
         let next = bases.get(i + 1).copied();
         check_segment(storage, dir, (*base, next), epochs.as_ref(), mark, &mut report)?;
@@ -282,8 +282,8 @@ fn check_segment(
         max_timestamp: None,
         is_sealed: footer.is_some(),
     };
-    // What is wrong at the very end of the last segment may never have been acknowledged, unless
-    // the mark tells that it was. What is wrong before an intact batch is no torn end.
+    // Invalid bytes at the end of the last segment may be an unacknowledged torn write, unless they
+    // are below the durability mark or an intact batch follows them.
     let is_open_ended = next_base.is_none() && footer.is_none();
     let mut corrupted = Vec::new();
     let mut last_intact = None;

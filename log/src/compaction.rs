@@ -1,11 +1,11 @@
-//! Rewriting sealed segments without what compaction drops.
+//! Log compaction: rewrites sealed segments without their obsolete records.
 //!
-//! The caller judges each batch; here its verdict becomes files. What a verdict removes leaves a
-//! [gap](Batch::gap), and neighbouring gaps of one leader epoch become one. Small neighbours are
-//! joined to one segment, so that a log which shrinks has fewer files, too.
+//! The caller decides what to keep of each batch, and this module writes the result. A removed
+//! batch leaves a [gap](Batch::gap), and adjacent gaps of one leader epoch are merged. Small
+//! adjacent segments are merged too, so that a shrinking log has fewer files.
 //!
-//! A new segment is written beside the old ones, synced, and takes the place of the first by one
-//! rename. Readers that hold the old ones go on reading them.
+//! A new segment is written beside the old ones, synced, and replaces the first of them by one
+//! rename. Readers that hold the old ones continue to read them.
 
 pub(crate) mod progress;
 
@@ -26,43 +26,43 @@ use crate::storage::{File, Storage, remove_if_there, temporary_path};
 
 use progress::ProgressFile;
 
-/// Bytes that are gathered for one write.
+/// Size of the write buffer in bytes.
 const WRITE_SIZE: usize = 1 << 20;
 
-/// Most bytes that the device may have yet to write.
+/// Number of unsynced bytes above which the output is synced.
 const BACKLOG_SIZE: u64 = 16 << 20;
 
-/// What is left of a batch.
+/// The caller's decision about one batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kept {
-    /// All of it.
+    /// Keep the batch unchanged.
     All,
-    /// Another batch for the same offsets.
+    /// Replace it with this batch, which covers the same offsets.
     Changed(Bytes),
-    /// Nothing.
+    /// Remove the batch.
     Nothing,
 }
 
-/// How far a [`Compaction`] has come.
+/// The result of one step of a [`Compaction`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     /// There is more to do.
     More,
-    /// All segments are gone over.
+    /// All segments have been processed.
     Done,
-    /// The log was cut meanwhile. Begin again.
+    /// The log was truncated in the meantime. Start a new compaction.
     Void,
 }
 
-/// Segments that were written again as one.
+/// Segments that were rewritten, and the segment that replaces them.
 #[derive(Debug)]
 pub(crate) struct Rewritten {
     pub(crate) old: Vec<Arc<Segment>>,
     pub(crate) new: Arc<Segment>,
 }
 
-/// Goes over sealed segments, from the oldest on, a step at a time and on any thread. Made by
-/// [`Log::compact`](crate::Log::compact), which has to get it back after each step.
+/// An incremental compaction of sealed segments, oldest first, that can run on any thread. Created
+/// by [`Log::compact`](crate::Log::compact). Return it to the log after each step.
 #[derive(Debug)]
 pub struct Compaction {
     pub(crate) storage: Arc<dyn Storage>,
@@ -75,25 +75,25 @@ pub struct Compaction {
     pub(crate) generation: u64,
     /// See [`Progress`](progress::Progress).
     pub(crate) removed_end: u64,
-    /// Ascending, without a gap between them.
+    /// The segments to compact: contiguous and in offset order.
     pub(crate) sources: Vec<Arc<Segment>>,
-    /// Where the last of them ended when this began. A cut may shorten them at any moment.
+    /// End offset of the sources when the compaction started. A truncation may shorten them.
     pub(crate) end: u64,
-    /// The one that is being read, and the offset to go on from.
+    /// Index of the source being read. `offset` is the next offset to read.
     pub(crate) at: usize,
     pub(crate) offset: u64,
     pub(crate) output: Option<Output>,
-    /// What the log has yet to hear of. Changes only while the fence is held.
+    /// Replacements that the log has not applied yet. Changed only while the fence is held.
     pub(crate) rewritten: Arc<Mutex<Vec<Rewritten>>>,
 }
 
 impl Compaction {
-    /// First offset that this goes not over.
+    /// Exclusive end of the offsets that this compaction covers.
     pub fn end(&self) -> u64 {
         self.end
     }
 
-    /// Goes on for about `size` bytes of batches, and has the device begin with what it wrote.
+    /// Processes about `size` bytes of batches, and starts the writeback of the output.
     ///
     /// # Errors
     /// [`LogError::Corrupt`] and [`LogError::Shortage`] end the compaction and harm nothing;
@@ -104,13 +104,13 @@ impl Compaction {
         judge: impl FnMut(&BatchHeader, &Bytes) -> Kept,
     ) -> LogResult<Step> {
         match self.go_on(size, judge) {
-            // Its files may be gone.
+            // A truncation may have removed the source files.
             Err(_) if self.is_void() => Ok(Step::Void),
             step => step,
         }
     }
 
-    /// Whether the log was cut since this began.
+    /// Whether the log was truncated since the compaction started.
     fn is_void(&self) -> bool {
         *lock(&self.fence) != self.generation
     }
@@ -131,11 +131,11 @@ impl Compaction {
             let mut reader = Reader::at(&source, self.offset)?;
             let run = reader.read(&self.epochs, left, true, source_end)?;
             let Some(run) = run else { return Err(output.corrupt(Corruption::Missing)) };
-            assert!(run.next_offset > self.offset, "every run goes forward");
+            assert!(run.next_offset > self.offset, "the read made no progress");
             left = left.saturating_sub(run.bytes.len());
             let mut rest = run.bytes;
             while !rest.is_empty() {
-                // Intact when it was read, but a cut wipes what readers hold.
+                // The batch was intact when read, but a truncation zeroes the mapped bytes.
                 let header = BatchHeader::parse_whole(&rest);
                 let header = header.map_err(|e| output.corrupt(e.into()))?;
                 let (found, expected) = (header.base_offset(), self.offset);
@@ -163,14 +163,14 @@ impl Compaction {
         Ok(if self.at < self.sources.len() { Step::More } else { Step::Done })
     }
 
-    /// Notes that before `end` only the last record of each key is left, unless the log was cut
-    /// since. `time_ms` tells when that was begun.
+    /// Persists that the log is compacted up to `end`, unless it was truncated in the meantime.
+    /// `time_ms` is the start time of the compaction.
     ///
     /// # Errors
     /// As [`Compaction::step`].
     pub fn finish(&mut self, end: u64, time_ms: i64) -> LogResult<()> {
-        assert!(end <= self.end(), "what is compacted was gone over");
-        assert!(self.output.is_none(), "what was written has taken its place");
+        assert!(end <= self.end(), "end beyond the compacted range");
+        assert!(self.output.is_none(), "the last output is not installed");
         let current = lock(&self.fence);
         if *current != self.generation {
             return Ok(());
@@ -189,13 +189,13 @@ impl Compaction {
         })
     }
 
-    /// Puts the new segment in the place of those that it was made of, unless the log was cut
-    /// since: then `false`.
+    /// Replaces the source segments with the new one. Returns `false` if the log was truncated in
+    /// the meantime.
     fn install(&mut self, mut output: Output) -> LogResult<bool> {
         output.close_gap()?;
         output.sync()?;
         let old = self.sources[output.first..self.at].to_vec();
-        let Some((first, others)) = old.split_first() else { unreachable!("it was made of some") };
+        let Some((first, others)) = old.split_first() else { unreachable!("no source segment") };
         let (storage, dir) = (&*self.storage, &self.dir);
         let io = || LogError::io(dir);
         let new = output.segment.clone();
@@ -211,11 +211,11 @@ impl Compaction {
             self.progress.change(|it| {
                 it.removed_end = it.removed_end.max(self.removed_end);
                 if !others.is_empty() {
-                    // Recovery finishes what is begun here.
+                    // Lets recovery finish an interrupted merge.
                     it.joined = first.base()..output.end();
                 }
             })?;
-            // The footer vouches for the old bytes: it is durably gone before they are.
+            // The footer describes the old file, so its removal must be durable first.
             first.index.remove().map_err(io())?;
             storage.sync_dir(dir).map_err(io())?;
             storage.rename(&output.path, first.path()).map_err(io())?;
@@ -230,7 +230,7 @@ impl Compaction {
             output.is_installed = true;
             new.adopt(output.extent());
             *lock(&new.checked) = Some((self.generation, Box::new(output.checked.clone())));
-            // A cut that waits for the fence has to find the files that are there now.
+            // A truncation that is waiting for the fence must see the new files.
             lock(&self.rewritten).push(Rewritten { old, new: new.clone() });
         }
         seal::seal(&new, new.size(), true, &self.fence, self.generation)?;
@@ -242,9 +242,9 @@ impl Compaction {
 #[derive(Debug)]
 pub(crate) struct Output {
     storage: Arc<dyn Storage>,
-    /// Its place among the sources: that of the first of them.
+    /// Index of its first source segment.
     first: usize,
-    /// Under its final name, where its file comes last of all.
+    /// The segment under its final path. The file is renamed to that path last.
     segment: Arc<Segment>,
     path: PathBuf,
     file: Arc<dyn File>,
@@ -254,7 +254,7 @@ pub(crate) struct Output {
     written_back: u64,
     synced_size: u64,
     first_timestamp: Option<i64>,
-    /// What the footer will tell.
+    /// The data for the footer.
     checked: Checked,
     /// Offsets without a record, and their leader epoch.
     gap: Option<(std::ops::Range<u64>, i32)>,
@@ -295,7 +295,7 @@ impl Output {
                 let new = BatchHeader::parse_whole(&changed).map_err(|e| self.corrupt(e.into()))?;
                 let same = (new.base_offset(), new.end_offset(), new.leader_epoch());
                 let offsets = (header.base_offset(), header.end_offset(), header.leader_epoch());
-                assert_eq!(same, offsets, "a changed batch has the place of the old one");
+                assert_eq!(same, offsets, "a changed batch must keep its offsets and epoch");
                 self.push(&new, &changed)
             }
             Kept::Nothing => {
@@ -305,7 +305,7 @@ impl Output {
                     Some((gap, of))
                         if *of == epoch && offsets.end - gap.start <= Batch::GAP_LENGTH =>
                     {
-                        assert_eq!(gap.end, offsets.start, "a gap holds no record that was kept");
+                        assert_eq!(gap.end, offsets.start, "merged gaps must be adjacent");
                         gap.end = offsets.end;
                         Ok(())
                     }
@@ -332,7 +332,7 @@ impl Output {
 
     fn write(&mut self, header: &BatchHeader, batch: &[u8]) -> LogResult<()> {
         assert_eq!(header.base_offset(), self.end(), "batches are contiguous");
-        assert_eq!(batch.len(), header.size(), "the next batch follows this one");
+        assert_eq!(batch.len(), header.size(), "batch size differs from its header");
         self.segment.index.note(self.end(), self.size, self.checked.max_timestamp());
         self.first_timestamp.get_or_insert(header.max_timestamp());
         self.checked.note(&self.segment, header);
@@ -351,8 +351,8 @@ impl Output {
         written.map_err(LogError::io(&self.path))
     }
 
-    /// Has the device write what it has not yet, and waits where that is much: whoever has
-    /// something to sync would wait for all of it.
+    /// Starts the writeback of new data, and syncs if the backlog is large, because other syncs on
+    /// the device would have to wait for all of it.
     fn write_back(&mut self) -> LogResult<()> {
         self.flush()?;
         self.file.evict(self.written_back..self.size);
@@ -360,7 +360,7 @@ impl Output {
         if self.size - self.synced_size > BACKLOG_SIZE { self.sync() } else { Ok(()) }
     }
 
-    /// Makes durable what was written. A gap that may grow is not yet.
+    /// Syncs the output, except for a pending gap, which may still grow.
     fn sync(&mut self) -> LogResult<()> {
         self.flush()?;
         self.synced_size = self.size;
@@ -373,7 +373,7 @@ impl Output {
     }
 
     fn extent(&self) -> SegmentExtent {
-        assert_eq!(self.synced_size, self.size, "only what is durable takes a place");
+        assert_eq!(self.synced_size, self.size, "installing an unsynced segment");
         SegmentExtent {
             size: self.size,
             end: self.end(),
@@ -389,7 +389,7 @@ impl Output {
 }
 
 impl Drop for Output {
-    /// What was written for nothing is removed; a failure leaves it to the next start.
+    /// Removes an uninstalled temporary file. If that fails, the next startup removes it.
     fn drop(&mut self) {
         if !self.is_installed {
             let _: io::Result<()> = self.storage.remove_file(&self.path);

@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU32;
 
-/// How one partition's log rolls, indexes, keeps and prepares its segments.
+/// Settings for rolling, indexing, retention and preallocation of one partition's log.
 ///
 /// The defaults are Kafka's. A change by [`crate::Log::set_config`] applies to the next append or
 /// retention run; segments that exist already are not rewritten.
@@ -11,9 +11,9 @@ pub struct LogConfig {
     /// A segment is rolled before an append would make it larger than this many bytes
     /// (`segment.bytes`). A single batch larger than this still gets a segment of its own.
     pub segment_size: NonZeroU32,
-    /// A segment is rolled when the appended batch's greatest timestamp lies this many
-    /// milliseconds or more after that of the segment's first batch (`segment.ms`); where one of
-    /// them has none, so long after the segment's beginning. `None`: never.
+    /// A segment is rolled when the appended batch's greatest timestamp lies this many milliseconds
+    /// or more after that of the segment's first batch (`segment.ms`); if either has no timestamp,
+    /// the segment's age is used. `None`: never.
     pub segment_ms: Option<u64>,
     /// Segments whose newest record is older than this many milliseconds are deleted
     /// (`retention.ms`). `None`: never.
@@ -26,10 +26,10 @@ pub struct LogConfig {
     /// A producer that appended nothing for this many milliseconds is forgotten
     /// (`producer.id.expiration.ms`).
     pub producer_expiration_ms: u64,
-    /// The most bytes of zeros that are prepared ahead of the writer. Grows up to this in doubling
-    /// steps while the partition is written fast, and shrinks again while it is not.
+    /// Maximum bytes that are zero-filled ahead of the writer. The amount doubles up to this limit
+    /// while the partition is written fast, and shrinks again while it is not.
     pub prepare_max_size: u32,
-    /// The most bytes of batches that a sync may leave to a [WAL](crate::wal). 0: it never does.
+    /// Maximum bytes of batches that one sync may append to the [WAL](crate::wal). 0 disables that.
     pub carry_max_size: u32,
 }
 
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn defaults_are_kafkas() {
+    fn defaults_match_kafka() {
         let config = LogConfig::default();
         assert_eq!(config.segment_size.get(), 1_073_741_824);
         assert_eq!(config.segment_ms, Some(604_800_000));

@@ -1,22 +1,22 @@
-//! A broker's directory on disk: whose it is, what is in it, and that nobody else uses it.
+//! A broker's data directory: its identity, layout and lock.
 //!
 //! ```text
 //! lock                 locked while a broker runs; holds its process id
-//! enrolment            the directory's id, its starts, its cluster's members; written first
-//! starts               the same count, safe from a full disk, and the incarnation history
+//! enrolment            directory id, incarnation count and cluster membership; written first
+//! starts               incarnation count (writable on a full disk) and incarnation history
 //! meta                 format, cluster id, node id, checksum; written last on a first start
 //! journal              persisted promises and durability marks
 //! clock                a recent time, to detect a jump of the clock across a restart
 //! carrier/             the shared WAL: small appends that are not yet synced in their segments
 //! partitions/          one directory per partition, named by its key
-//!   ….deleted          on the way out, whole or in parts
-//!   ….corrupt          was not readable from its first record on; its peers were asked instead
+//!   ….deleted          deleted; its files are being removed
+//!   ….corrupt          corrupt from its first record; moved aside and replicated again
 //! suspect              why a write or sync failed, if that could be stored
 //! ```
 //!
-//! `meta` is what makes a directory a data directory. Until it is there, a first start that was cut
-//! short is simply done again, provided that nothing in the directory could be data. Once it is
-//! there, everything else must be there too: a missing journal is lost promises, never "none made".
+//! `meta` marks a directory as formatted. Without it, an interrupted first startup is repeated,
+//! provided that the directory contains nothing that could be data. With it, the other files must
+//! exist too: a missing journal means lost promises, and is never treated as empty.
 
 mod claim;
 mod meta;
@@ -46,7 +46,7 @@ use crate::storage::{Access, EntryKind, Lock, Storage, read_file, remove_tree, r
 /// Where the broker saves the time.
 pub const CLOCK: &str = "clock";
 
-/// Where an operator leaves users for the next start, before the first one too.
+/// File in which an operator lists users to add at the next startup, including the first.
 pub const NEW_USERS: &str = "new-users";
 const LOCK: &str = "lock";
 const META: &str = "meta";
@@ -59,20 +59,20 @@ const SUSPECT: &str = "suspect";
 const DELETED_SUFFIX: &str = ".deleted";
 const ASIDE_SUFFIX: &str = ".corrupt";
 
-/// Longest note about a failure that is kept, in bytes.
+/// Maximum size of the failure reason in the `suspect` file, in bytes.
 const SUSPECT_NOTE_SIZE: usize = 4096;
 
 /// The cluster id that a directory must have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClusterClaim {
-    /// This one.
+    /// Require this id.
     Expect(ClusterId),
-    /// Whatever it has; a new directory gets this one.
+    /// Accept any existing id; a new directory gets this one.
     AnyOrNew(ClusterId),
 }
 
-/// Why a data directory could not be opened. Each message ends where a sentence of the caller that
-/// names the directory can go on.
+/// Why a data directory could not be opened. The messages have no final period, so that the caller
+/// can extend them.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum DataDirError {
@@ -93,10 +93,10 @@ pub enum DataDirError {
     NotWritable {
         /// The data directory.
         path: PathBuf,
-        /// What the system says.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The directory holds something else.
+    /// The directory is not empty and is not a data directory.
     #[error(
         "{} is not empty and not a data directory (it contains {found:?}); choose an empty one",
         .path.display()
@@ -120,7 +120,7 @@ pub enum DataDirError {
         /// The newest known format.
         supported: u32,
     },
-    /// It is of another cluster.
+    /// It belongs to another cluster.
     #[error("{} belongs to cluster {found}, not to {expected}", .path.display())]
     WrongCluster {
         /// The data directory.
@@ -130,7 +130,7 @@ pub enum DataDirError {
         /// The cluster of the broker that opens it.
         expected: ClusterId,
     },
-    /// It is of another node.
+    /// It belongs to another node.
     #[error("{} belongs to broker {found}, not to broker {expected}", .path.display())]
     WrongNode {
         /// The data directory.
@@ -140,7 +140,7 @@ pub enum DataDirError {
         /// The node that opens it.
         expected: u32,
     },
-    /// Something that must be there is not.
+    /// A required file or directory is missing.
     #[error(
         "{} has lost its {missing}; restore it, or move the directory away and start with an \
          empty one",
@@ -152,7 +152,7 @@ pub enum DataDirError {
         /// What is missing.
         missing: &'static str,
     },
-    /// The file that says whose it is is corrupt.
+    /// The `meta` file or the node identity file is corrupt.
     #[error("{}: {reason}; restore the file", .path.display())]
     DamagedMeta {
         /// The file.
@@ -160,7 +160,7 @@ pub enum DataDirError {
         /// What is wrong with it.
         reason: &'static str,
     },
-    /// The cluster has refused it before: it knows a newer copy.
+    /// The cluster has rejected it before, because the broker has run on a newer copy.
     #[error(
         "{} is an older copy: incarnation {known} of this broker used a newer one. Promises and \
          records are missing from this copy, so it can never be used again; start the broker with \
@@ -170,7 +170,7 @@ pub enum DataDirError {
     OlderCopy {
         /// The data directory.
         path: PathBuf,
-        /// A start that has gone further.
+        /// Number of an incarnation that used the newer copy.
         known: u64,
     },
     /// The storage reported an error.
@@ -178,12 +178,12 @@ pub enum DataDirError {
     Io {
         /// The data directory.
         path: PathBuf,
-        /// What the system says.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
-/// An open and locked data directory. The lock goes with it.
+/// An open and locked data directory. Dropping it releases the lock.
 #[derive(Debug)]
 pub struct DataDir {
     storage: Arc<dyn Storage>,
@@ -196,8 +196,8 @@ pub struct DataDir {
 }
 
 impl DataDir {
-    /// Opens the directory, or makes it one: created with its parents when missing, formatted when
-    /// empty, completed when a first start was cut short.
+    /// Opens the directory. Creates it and its parents if it is missing, formats it if it is empty,
+    /// and completes an interrupted first startup.
     ///
     /// # Errors
     /// See [`DataDirError`].
@@ -213,7 +213,7 @@ impl DataDir {
         DataDir::claim(storage, path, node_id, directory_of(new))?.open(cluster)
     }
 
-    /// The last step of an opening: nothing is missing.
+    /// Finishes opening the directory, after checking that nothing is missing.
     fn complete(
         storage: Arc<dyn Storage>,
         path: PathBuf,
@@ -234,19 +234,19 @@ impl DataDir {
         Ok(Self { storage, path, identity, is_new, suspect, starts, _lock: lock })
     }
 
-    /// Whose directory it is.
+    /// The cluster and node that own the directory.
     #[must_use]
     pub fn identity(&self) -> Identity {
         self.identity
     }
 
-    /// Whether it was formatted just now: this node remembers nothing, not even that it forgot.
+    /// Whether it was just formatted. The node cannot tell that apart from having lost its data.
     #[must_use]
     pub fn is_new(&self) -> bool {
         self.is_new
     }
 
-    /// By which of its starts others may know the directory.
+    /// The directory's incarnation count and history.
     #[must_use]
     pub fn starts(&self) -> &Arc<Starts> {
         &self.starts
@@ -276,9 +276,9 @@ impl DataDir {
         self.path.join(WAL_DIRECTORY)
     }
 
-    /// Notes, durably, whether WALs may hold appends that the partitions' own files lack: builds
-    /// that do not know the WAL then refuse the directory. To be noted before there is a WAL, and
-    /// taken back once the WAL files are gone.
+    /// Persists whether WALs may contain appends that the partitions' own files lack. Builds
+    /// without WAL support then reject the directory. Set it before creating a WAL, and clear it
+    /// after the WAL files are deleted.
     ///
     /// # Errors
     /// See [`DataDirError`].
@@ -309,11 +309,11 @@ impl DataDir {
         join(&self.path, &name)
     }
 
-    /// All partitions that have a directory, in order. Names that are no keys are left alone: what
-    /// is not understood is not deleted.
+    /// Lists the partitions that have a directory, in order. Unrecognized names are skipped, so
+    /// that they are never deleted.
     ///
     /// # Errors
-    /// Whatever the storage reports.
+    /// Any IO error.
     pub fn partitions(&self) -> io::Result<Vec<PartitionKey>> {
         let entries = self.storage.list(&self.path.join(PARTITIONS))?;
         let mut keys: Vec<PartitionKey> = entries
@@ -328,16 +328,16 @@ impl DataDir {
     /// Creates the empty directory of a partition, durably; one that exists is left as it is.
     ///
     /// # Errors
-    /// Whatever the storage reports.
+    /// Any IO error.
     pub fn create_partition(&self, key: PartitionKey) -> io::Result<PathBuf> {
         self.create_partitions([key])?;
         Ok(self.partition_path(key))
     }
 
-    /// As [`DataDir::create_partition`] for many, with one sync.
+    /// Like [`DataDir::create_partition`] for many, with one sync.
     ///
     /// # Errors
-    /// Whatever the storage reports.
+    /// Any IO error.
     pub fn create_partitions(
         &self,
         keys: impl IntoIterator<Item = PartitionKey>,
@@ -352,21 +352,21 @@ impl DataDir {
         self.storage.sync_dir(&self.path.join(PARTITIONS))
     }
 
-    /// Takes a partition out of sight, durably; its space comes back with
-    /// [`DataDir::purge_deleted`]. Only a decided record may lead here. One that does not exist is
-    /// fine: the deletion was cut short before.
+    /// Marks a partition as deleted by a durable rename; [`DataDir::purge_deleted`] frees its
+    /// space. Call it only for a decided deletion. A missing partition is not an error, because an
+    /// interrupted deletion may have renamed it already.
     ///
     /// # Errors
-    /// Whatever the storage reports.
+    /// Any IO error.
     pub fn delete_partition(&self, key: PartitionKey) -> io::Result<()> {
         self.rename_partition(key, DELETED_SUFFIX)
     }
 
-    /// Takes a partition that cannot be read out of sight, durably, in the place of what was set
-    /// aside of it before. Its peers have what it held; nobody looks at it again but people.
+    /// Durably moves an unreadable partition aside, replacing any copy that was moved aside before.
+    /// Its records are replicated again from peers; the files are kept only for operators.
     ///
     /// # Errors
-    /// Whatever the storage reports.
+    /// Any IO error.
     pub fn set_partition_aside(&self, key: PartitionKey) -> io::Result<()> {
         self.rename_partition(key, ASIDE_SUFFIX)
     }
@@ -388,41 +388,41 @@ impl DataDir {
     /// Bytes that are free on the device.
     ///
     /// # Errors
-    /// Whatever the storage reports.
+    /// Any IO error.
     pub fn free_size(&self) -> io::Result<u64> {
         self.storage.free_size(&self.path)
     }
 
-    /// Why the last run ended with a failed write or sync, if it did: then what memory holds of the
-    /// files may not be on the device. Recovery does not depend on this note.
+    /// The write or sync failure that ended the last run, if any. The page cache may then contain
+    /// data that is not on the device. Recovery does not depend on this marker.
     #[must_use]
     pub fn suspect(&self) -> Option<&str> {
         self.suspect.as_deref()
     }
 
-    /// Notes that a write or sync failed, for the next start. The process must end after this. The
-    /// device may well refuse the note too.
+    /// Records a failed write or sync for the next startup. The process must then exit. Writing the
+    /// marker may fail too.
     ///
     /// # Errors
-    /// Whatever the storage reports.
+    /// Any IO error.
     pub fn mark_suspect(&self, reason: &str) -> io::Result<()> {
         let note = &reason.as_bytes()[..reason.len().min(SUSPECT_NOTE_SIZE)];
         replace_file(&*self.storage, &self.path.join(SUSPECT), note)
     }
 
-    /// Drops what memory holds of every file, so that all is read from the device again. To be done
-    /// on a [suspect](DataDir::suspect) directory before anything of it is opened.
+    /// Evicts every file from the page cache, so that reads go to the device. Call it on a
+    /// [suspect](DataDir::suspect) directory before opening anything in it.
     ///
     /// # Errors
-    /// Whatever the storage reports.
+    /// Any IO error.
     pub fn evict(&self) -> io::Result<()> {
         evict_tree(&*self.storage, &self.path)
     }
 
-    /// Takes the note back, once nothing that memory held is trusted any more.
+    /// Removes the `suspect` marker. Call it once nothing relies on the old page cache contents.
     ///
     /// # Errors
-    /// Whatever the storage reports.
+    /// Any IO error.
     pub fn clear_suspect(&mut self) -> io::Result<()> {
         let path = self.path.join(SUSPECT);
         if self.storage.exists(&path)? {
@@ -473,9 +473,8 @@ fn create_dirs(storage: &dyn Storage, path: &Path) -> io::Result<()> {
     }
 }
 
-/// Makes the names that lead to the directory durable. Which of them an earlier attempt created
-/// and did not sync nobody knows, so all are synced; those that may not even be opened are not
-/// ours.
+/// Syncs all ancestor directories, because an earlier attempt may have created any of them without
+/// a sync. Skips those without permission, which the broker cannot have created.
 fn sync_parents(storage: &dyn Storage, path: &Path) -> io::Result<()> {
     for parent in path.ancestors().skip(1) {
         let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
@@ -494,7 +493,7 @@ fn take_lock(storage: &dyn Storage, path: &Path) -> Result<Box<dyn Lock>, DataDi
     })
 }
 
-/// Checks that a directory without `meta` holds nothing, or what an earlier attempt left.
+/// Checks that a directory without `meta` is empty, except for the files of an interrupted startup.
 fn check_unformatted(storage: &dyn Storage, path: &Path) -> Result<(), DataDirError> {
     let fail = |source| io_error(path, source);
     let lost_meta = || DataDirError::Incomplete { path: path.to_owned(), missing: META };
@@ -523,7 +522,7 @@ fn check_unformatted(storage: &dyn Storage, path: &Path) -> Result<(), DataDirEr
     Ok(())
 }
 
-/// Makes a data directory of an empty one, or of what an earlier attempt left. `meta` comes last.
+/// Formats an empty or partly formatted directory. `meta` is written last.
 fn format(storage: &dyn Storage, path: &Path, identity: Identity) -> Result<(), DataDirError> {
     let fail = |source| io_error(path, source);
     let (partitions, journal) = (path.join(PARTITIONS), path.join(JOURNAL));

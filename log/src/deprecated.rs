@@ -61,7 +61,7 @@ impl crate::DataDir {
     /// Former name of [`Self::set_uses_wal`].
     ///
     /// # Errors
-    /// As there.
+    /// See [`Self::set_uses_wal`].
     #[deprecated(since = "0.2.0", note = "renamed to `set_uses_wal`")]
     pub fn set_carries(&self, uses_wal: bool) -> Result<(), crate::DataDirError> {
         self.set_uses_wal(uses_wal)
@@ -130,7 +130,7 @@ impl crate::Log {
     /// Former name of [`Self::sync_segments`].
     ///
     /// # Errors
-    /// As there.
+    /// See [`Self::sync_segments`].
     #[deprecated(since = "0.2.0", note = "renamed to `sync_segments`")]
     pub fn settle(&mut self) -> Result<u64, crate::LogError> {
         self.sync_segments()
@@ -188,7 +188,7 @@ impl crate::DataDir {
     /// Former name of [`Self::keep_membership`].
     ///
     /// # Errors
-    /// As there.
+    /// See [`Self::keep_membership`].
     #[deprecated(since = "0.2.0", note = "renamed to `keep_membership`")]
     pub fn keep_roster(&self, membership: &str) -> std::io::Result<()> {
         self.keep_membership(membership)

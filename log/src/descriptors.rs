@@ -1,15 +1,15 @@
-//! File descriptors: how many this process may have, and who may take the last ones.
+//! The process's file descriptor limit, and its division between connections and files.
 //!
-//! The system gives out the lowest number that is free, so the number of a new descriptor tells how
-//! many are in use at least, and nobody has to count. By their numbers they are shared out:
+//! The kernel assigns the lowest free number, so a new descriptor's number is a lower bound on the
+//! descriptors in use, and no counter is needed. The number decides what may keep it open:
 //!
 //! | descriptors | for |
 //! |---|---|
 //! | the first quarter | every use, including files that are only read |
 //! | the second quarter | connections, and files that are written to |
 //! | the third quarter | files that are written to |
-//! | the seventh eighth | those for which there is none left, each until its next sync |
-//! | the last eighth | some connections, and what is open for a moment only |
+//! | the seventh eighth | further written files, each only until its next sync |
+//! | the last eighth | some connections, and briefly opened files |
 //!
 //! So neither connections nor files can take all, and a sync of a directory always finds one.
 //! Files that are only read are closed soon, so they do not count against connections.
@@ -32,7 +32,7 @@ pub fn limit() -> u64 {
 /// Raises the limit as far as the system lets this process, and returns it.
 ///
 /// # Errors
-/// Whatever the system reports; the limit stays as it was.
+/// Any IO error; the limit stays as it was.
 pub fn raise_limit() -> io::Result<u64> {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     if current != maximum {
@@ -41,13 +41,13 @@ pub fn raise_limit() -> io::Result<u64> {
     Ok(limit())
 }
 
-/// Whether a connection may stay that has this descriptor, beside `count` others.
+/// Whether a connection with this descriptor may stay open, given `count` other connections.
 pub fn may_keep_connection(descriptor: impl AsFd, count: usize) -> bool {
     let limit = limit();
     (count as u64) < limit / 8 || number(descriptor) < limit / 2 + idle_files::read_count()
 }
 
-/// Whether a file may stay open that has this descriptor.
+/// Whether a file with this descriptor may stay open.
 pub(crate) fn may_keep_file(descriptor: impl AsFd, stay: Stay) -> bool {
     let limit = limit();
     let end = match stay {

@@ -1,11 +1,11 @@
 //! Leader-epoch history: which round began at which offset.
 //!
-//! The leader epoch in a batch header lies outside the batch checksum. The history says the same
-//! thing a second time, in a file of its own, so that a flipped epoch is noticed.
+//! The leader epoch in a batch header lies outside the batch checksum. The history stores it a
+//! second time in a separate file, so that a flipped epoch is noticed.
 //!
 //! # File `leader-epochs`
 //!
-//! Entries back to back, little-endian, followed by zeros; a new entry is written behind the last.
+//! Entries back to back, little-endian, followed by zeros; a new entry is written after the last.
 //!
 //! | bytes | field | meaning |
 //! |---|---|---|
@@ -18,13 +18,13 @@ use std::ops::Range;
 use crate::batch::{BatchHeader, LENGTH_PREFIX_SIZE};
 use crate::log_error::Corruption;
 
-/// Where a batch has its leader epoch.
+/// Byte range of the leader epoch in a batch.
 pub(crate) const LEADER_EPOCH: Range<usize> = LENGTH_PREFIX_SIZE..LENGTH_PREFIX_SIZE + 4;
 
 /// Bytes of one encoded entry.
 pub(crate) const ENTRY_SIZE: usize = 16;
 
-const _: () = assert!(512 % ENTRY_SIZE == 0, "an entry lies in one sector, so no write tears it");
+const _: () = assert!(512 % ENTRY_SIZE == 0, "an entry must not span sectors, or it could tear");
 
 /// One leader epoch and the offset of its first batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -72,7 +72,7 @@ impl EpochHistory {
         after.checked_sub(1).map(|i| self.entries[i].leader_epoch)
     }
 
-    /// Whether a batch carries the leader epoch that it must: its checksum does not cover that.
+    /// Checks a batch's leader epoch against the history, because its checksum does not cover it.
     pub(crate) fn check(&self, header: &BatchHeader) -> Result<(), Corruption> {
         let (found, expected) = (header.leader_epoch(), self.epoch_at(header.base_offset()));
         if expected == Some(found) {
@@ -81,7 +81,7 @@ impl EpochHistory {
         Err(Corruption::LeaderEpoch { found, expected: expected.unwrap_or(-1) })
     }
 
-    /// Notes a batch. Returns the new entry if the batch begins a leader epoch.
+    /// Records a batch. Returns the new entry if the batch begins a leader epoch.
     ///
     /// The caller has checked that `leader_epoch` is not below [`latest`](Self::latest).
     pub(crate) fn note(&mut self, leader_epoch: i32, base_offset: u64) -> Option<EpochStart> {
@@ -113,9 +113,9 @@ impl EpochHistory {
         ended > 0
     }
 
-    /// Kafka's answer to OffsetForLeaderEpoch for a log that holds `[start, end)`: the greatest
-    /// leader epoch not above `leader_epoch`, and the end of its batches, which for the newest
-    /// epoch is `end`.
+    /// The OffsetForLeaderEpoch result for a log that holds `[start, end)`: the greatest leader
+    /// epoch not above `leader_epoch`, and the end of its batches, which for the newest epoch is
+    /// `end`.
     ///
     /// `None` if the log has no batches or `leader_epoch` is newer than any. An epoch older than
     /// all that the log still holds ends where the log starts.
@@ -136,7 +136,7 @@ impl EpochHistory {
 
     /// The file image of the entries from index `from` on.
     pub(crate) fn encode_from(&self, from: usize) -> Vec<u8> {
-        assert!(from <= self.entries.len(), "an entry that is stored is known");
+        assert!(from <= self.entries.len(), "index beyond the history");
         let mut out = Vec::with_capacity((self.entries.len() - from) * ENTRY_SIZE);
         let mut chain = 0;
         for (i, entry) in self.entries.iter().enumerate() {
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn notes_only_new_epochs() {
+    fn only_a_new_epoch_adds_an_entry() {
         let mut h = history(&[(1, 0), (4, 10)]);
         assert_eq!(h.note(4, 20), None);
         assert_eq!(h.note(5, 20), Some(EpochStart { leader_epoch: 5, start: 20 }));
@@ -221,11 +221,11 @@ mod tests {
     }
 
     #[test]
-    fn end_of_answers_as_kafka() {
+    fn end_of_matches_kafkas_offset_for_leader_epoch() {
         let h = history(&[(2, 5), (4, 10)]);
         assert_eq!(h.end_of(1, 5, 30), Some((1, 5)), "older than all");
         assert_eq!(h.end_of(2, 5, 30), Some((2, 10)));
-        assert_eq!(h.end_of(3, 5, 30), Some((2, 10)), "a gap answers with the epoch below");
+        assert_eq!(h.end_of(3, 5, 30), Some((2, 10)), "a missing epoch returns the one below");
         assert_eq!(h.end_of(4, 5, 30), Some((4, 30)));
         assert_eq!(h.end_of(5, 5, 30), None, "newer than all");
         assert_eq!(h.end_of(2, 5, 7), Some((2, 7)), "never beyond the caller's end");
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn truncate_and_trim() {
+    fn truncate_and_trim_drop_epochs_outside_the_log() {
         let mut h = history(&[(1, 0), (2, 10), (3, 20)]);
         assert!(h.truncate(20));
         assert!(!h.truncate(15));

@@ -13,9 +13,9 @@ use crate::mutex::{lock, lock_for_sync};
 use crate::storage::{Access, Storage, read_file, replace_file};
 
 const NAME: &str = "leader-epochs";
-/// The file grows in zero-filled steps of this size, so that an entry more changes no metadata.
+/// The file grows in zero-filled steps of this size, so that most appends change no file metadata.
 const GROW_SIZE: u64 = 4096;
-/// More than a log can gather: at one new epoch per second, two years.
+/// Maximum file size: enough for one new epoch per second for two years.
 const MAX_SIZE: u64 = 1 << 30;
 
 /// The history file.
@@ -23,9 +23,9 @@ const MAX_SIZE: u64 = 1 << 30;
 pub(crate) struct EpochsFile {
     storage: Arc<dyn Storage>,
     path: PathBuf,
-    /// Counts replacements: an extension prepared before one is void.
+    /// Number of replacements. An extension prepared before a replacement is discarded.
     generation: AtomicU64,
-    /// Locked while the file is written, which is rare: it does not stay open.
+    /// Held while the file is written. Writes are rare, so the file is not kept open.
     writing: Mutex<()>,
 }
 
@@ -69,7 +69,7 @@ impl EpochsFile {
         }
     }
 
-    /// What has to be written for the entries from index `from` on.
+    /// Prepares the write of the entries from index `from` on.
     pub(crate) fn extension(&self, history: &EpochHistory, from: usize) -> EpochsExtension {
         EpochsExtension {
             generation: self.generation.load(Ordering::Acquire),
@@ -78,8 +78,9 @@ impl EpochsFile {
         }
     }
 
-    /// Preallocates space for `entry_count` entries, so that [`extend`](Self::extend) cannot meet a
-    /// full disk. Returns whether the file was created; the next sync then covers the directory.
+    /// Preallocates space for `entry_count` entries, so that [`extend`](Self::extend) cannot fail
+    /// on a full disk. Returns whether the file was created; the next sync then covers the
+    /// directory.
     pub(crate) fn reserve(&self, entry_count: usize) -> io::Result<bool> {
         let exists = self.storage.exists(&self.path)?;
         let file = match exists {

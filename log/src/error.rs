@@ -1,13 +1,12 @@
-//! Errors that more than one part of this package speaks of.
+//! Errors shared by several modules of this package.
 
 pub use crate::deprecated::in_error::*;
 use std::io;
 
 use rustix::io::Errno;
 
-/// Whether the error says that there is no more of something for now: space on the device or of
-/// the user's quota, open files, memory. An ordinary condition that passes, unlike every other
-/// failed write.
+/// Whether the error reports a lack of disk space, quota, file descriptors or memory. Unlike other
+/// write failures, these are temporary and recoverable.
 #[must_use]
 pub fn is_resource_exhausted(error: &io::Error) -> bool {
     use io::ErrorKind as Kind;
@@ -18,7 +17,7 @@ pub fn is_resource_exhausted(error: &io::Error) -> bool {
 /// Why a lock was not taken.
 #[derive(Debug, thiserror::Error)]
 pub enum LockError {
-    /// Somebody else holds it.
+    /// Another process holds the lock.
     #[error("{}", match .holder {
         Some(pid) => format!("in use by process {pid}"),
         None => "in use by another process".to_owned(),

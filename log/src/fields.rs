@@ -1,6 +1,6 @@
-//! Little-endian fields: reading them off a slice's front, and small files that hold them twice.
+//! Parsing of little-endian fields, and the encoding of small files that store two copies.
 
-/// What is left of the bytes.
+/// A cursor over the remaining bytes.
 #[derive(Debug)]
 pub(crate) struct Fields<'a>(pub(crate) &'a [u8]);
 
@@ -13,7 +13,7 @@ macro_rules! numbers {
 }
 
 impl Fields<'_> {
-    /// The next bytes, if there are so many.
+    /// Consumes the next `N` bytes; `None` if fewer remain.
     pub(crate) fn take<const N: usize>(&mut self) -> Option<[u8; N]> {
         let (field, rest) = self.0.split_first_chunk::<N>()?;
         self.0 = rest;
@@ -26,8 +26,8 @@ impl Fields<'_> {
 /// Where the second copy begins.
 const SECOND_AT: usize = 512;
 
-/// The content of a small file that one bad sector must not lose: the fields with their crc32, and
-/// all that again at [`SECOND_AT`].
+/// Encodes a small file that must survive one bad sector: the fields with their crc32, and a second
+/// copy at [`SECOND_AT`].
 pub(crate) fn encode_twice(fields: &[u8]) -> Vec<u8> {
     let copy = [fields, &crc32fast::hash(fields).to_le_bytes()].concat();
     assert!(copy.len() <= SECOND_AT, "the copies do not overlap");

@@ -1,10 +1,10 @@
-//! What a log's files are called.
+//! Names of a log's files.
 
 use std::path::{Path, PathBuf};
 
-/// Ending of a segment's data file.
+/// Suffix of a segment's data file.
 pub(crate) const LOG_SUFFIX: &str = ".log";
-/// Ending of a segment's index file.
+/// Suffix of a segment's index file.
 pub(crate) const INDEX_SUFFIX: &str = ".index";
 
 /// Name of a file that belongs to `offset`.
@@ -12,7 +12,7 @@ pub(crate) fn file_name(offset: u64, suffix: &str) -> String {
     format!("{offset:020}{suffix}")
 }
 
-/// As [`Path::join`], which allocates twice and leaves spare capacity. For paths that are kept.
+/// Like [`Path::join`], but allocates once and leaves no spare capacity. For long-lived paths.
 pub(crate) fn join(dir: &Path, name: &str) -> PathBuf {
     let mut path = PathBuf::with_capacity(dir.as_os_str().len() + 1 + name.len());
     path.push(dir);

@@ -1,4 +1,4 @@
-//! Whose data this is: the cluster and the node that wrote it.
+//! Identifiers of clusters, data directories, nodes and incarnations.
 
 pub use crate::deprecated::in_identity::*;
 use std::fmt;
@@ -6,10 +6,10 @@ use std::str::FromStr;
 
 const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-/// Characters that 16 bytes take.
+/// Length of 16 bytes in base64.
 const TEXT_SIZE: usize = 22;
 
-const _: () = assert!(TEXT_SIZE == (8 * size_of::<ClusterId>()).div_ceil(6), "one holds 6 bits");
+const _: () = assert!(TEXT_SIZE == (8 * size_of::<ClusterId>()).div_ceil(6), "6 bits per digit");
 
 /// A cluster's id, made once when the cluster forms. Shown as Kafka shows ids: 22 characters of
 /// URL-safe base64 without padding.
@@ -36,14 +36,14 @@ pub struct ParseClusterIdError;
 impl FromStr for ClusterId {
     type Err = ParseClusterIdError;
 
-    /// Takes exactly what `Display` writes.
+    /// Accepts only the format that `Display` writes.
     fn from_str(text: &str) -> Result<Self, ParseClusterIdError> {
         parse_id(text).map(Self).ok_or(ParseClusterIdError)
     }
 }
 
-/// A data directory's id, drawn when it is made: a broker that lost its data comes back with
-/// another one. Shown as cluster ids are.
+/// A data directory's id, generated when it is created, so a broker that lost its data returns with
+/// a different one. Displayed like a cluster id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DirectoryId(pub [u8; 16]);
 
@@ -67,14 +67,14 @@ pub struct ParseDirectoryIdError;
 impl FromStr for DirectoryId {
     type Err = ParseDirectoryIdError;
 
-    /// Takes exactly what `Display` writes.
+    /// Accepts only the format that `Display` writes.
     fn from_str(text: &str) -> Result<Self, ParseDirectoryIdError> {
         parse_id(text).map(Self).ok_or(ParseDirectoryIdError)
     }
 }
 
 fn show_id(id: [u8; 16], f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    // 128 bits in digits of 6: 21 whole ones, and the last has 2 bits on its left.
+    // 128 bits make 21 full 6-bit digits, and a last digit that uses only its top 2 bits.
     let value = u128::from_be_bytes(id);
     for index in 0..TEXT_SIZE {
         let digit = match 122_usize.checked_sub(6 * index) {
@@ -113,7 +113,7 @@ pub struct Member {
     pub directory: DirectoryId,
 }
 
-/// A cluster of several brokers, as it formed.
+/// The membership of a multi-broker cluster when it formed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitialMembership {
     /// The cluster.
@@ -131,31 +131,31 @@ impl InitialMembership {
     }
 }
 
-/// One start of a data directory.
+/// An incarnation: one run of a broker on a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Start {
-    /// How often the directory, or the one that it was copied from, had been started by then.
+    /// Number of startups so far, including those before the directory was copied.
     pub number: u64,
-    /// Drawn again: two copies of a directory come to the same numbers, not to the same starts.
+    /// Random id, which distinguishes the equally numbered incarnations of two copies.
     pub random: [u8; 16],
 }
 
-/// By which of its starts others may know a data directory.
+/// The incarnations of a data directory that the cluster may have registered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IncarnationHistory {
-    /// Earlier starts are known to nobody as the last one, or are of the time before incarnation
-    /// histories.
+    /// First incarnation number that the history covers. Earlier ones are superseded, or predate
+    /// incarnation histories.
     pub since: u64,
-    /// The starts since then that others may know, in order.
+    /// The incarnations from `since` on that may be registered, in order.
     pub starts: Vec<Start>,
 }
 
 impl IncarnationHistory {
-    /// Of a directory that is new.
+    /// The history of a new directory.
     pub const NEW: IncarnationHistory = IncarnationHistory { since: 1, starts: Vec::new() };
 
-    /// Whether a directory that was last known by this start may be this one. If not, that start
-    /// was made from a newer copy.
+    /// Whether `known`, the last registered incarnation, may have run on this directory. If not, it
+    /// ran on a newer copy.
     #[must_use]
     pub fn has(&self, known: Start) -> bool {
         known.number < self.since || self.starts.contains(&known)

@@ -31,7 +31,7 @@ struct Entry {
 }
 
 impl CachedFile {
-    /// Holds nothing if there is no descriptor to spare.
+    /// Caches `file`, or nothing if no descriptor is available for it.
     pub(crate) fn new(file: Arc<dyn File>, stay: Stay) -> CachedFile {
         if !file.keep(stay) {
             return CachedFile::default();
@@ -77,7 +77,7 @@ pub(crate) fn read_count() -> u64 {
     READ_COUNT.load(Ordering::Relaxed)
 }
 
-/// If the system has no thread to spare, the next file tries again.
+/// Starts the sweeper thread once. If spawning fails, the next cached file retries.
 fn start_thread() {
     if !HAS_THREAD.swap(true, Ordering::Relaxed) {
         let spawned = thread::Builder::new().name("idle-files".to_owned()).spawn(|| {

@@ -35,7 +35,7 @@ struct Inner {
     stored_count: u32,
     cached: CachedFile,
     pinned: Option<Arc<dyn File>>,
-    /// The entries behind the stored ones.
+    /// The entries after the stored ones.
     tail: Vec<IndexEntry>,
     /// Position of the newest entry, 0 if there is none.
     last_position: u64,
@@ -46,10 +46,10 @@ struct Inner {
 impl Inner {
     fn check(&self) {
         let newest = self.tail.last().map_or(0, |entry| u64::from(entry.position));
-        assert!(newest <= self.last_position, "the newest entry is the last one");
+        assert!(newest <= self.last_position, "entry beyond the last position");
     }
 
-    /// Has the file stay open if there are descriptors to spare.
+    /// Keeps the file open if enough descriptors are free.
     fn keep(&mut self, file: &Arc<dyn File>) {
         self.cached = CachedFile::new(file.clone(), Stay::ForReads);
     }
@@ -74,7 +74,7 @@ impl Index {
         }
     }
 
-    /// Considers the batch at `position` for an entry. Called for every batch, in order.
+    /// Considers the batch at `position` for an entry. Called forevery batch, in order.
     pub(crate) fn note(&self, offset: u64, position: u64, max_timestamp_before: i64) {
         let entry = (|| {
             Some(IndexEntry {
@@ -84,7 +84,7 @@ impl Index {
             })
         })();
         let Some(entry) = entry else { return };
-        // The writer alone changes the index, so looking first without the lock is intact.
+        // Only the writer changes the index, so it is safe to check before taking the write lock.
         let last_position = self.read().last_position;
         assert!(position >= last_position, "batches come in order");
         if position == 0 || position - last_position < self.interval {
@@ -221,7 +221,8 @@ impl Index {
     }
 
     /// Writes the full blocks to the file, which frees memory. With `partial` also the last one, so
-    /// that a restart after a clean end need not walk. Nothing is synced: it is a hint.
+    /// that a restart after a clean shutdown need not scan. The index is a hint, so it is not
+    /// synced.
     pub(crate) fn store(&self, partial: bool) -> io::Result<()> {
         let (stored_count, tail, file) = {
             let inner = self.read();
@@ -250,7 +251,7 @@ impl Index {
             file.write_at(&[IoSlice::new(&block)], u64::from(number) * BLOCK_SIZE)?;
         }
         let mut inner = self.write();
-        assert_eq!(inner.stored_count, stored_count, "one at a time stores entries");
+        assert_eq!(inner.stored_count, stored_count, "concurrent stores of one index");
         inner.keep(&file);
         inner.tail.drain(..full_count * size);
         inner.stored_count += full_count as u32 * BLOCK_ENTRY_COUNT;
@@ -267,9 +268,9 @@ impl Index {
     ) -> io::Result<()> {
         debug_assert!(entries.is_sorted_by(|a, b| a < b), "index entries ascend");
         let counts_all = |footer: &Footer| footer.entry_count as usize == entries.len();
-        assert!(footer.is_none_or(counts_all), "a footer tells of all entries");
+        assert!(footer.is_none_or(counts_all), "the footer's entry count is wrong");
         let last = entries.last().map_or(0, |entry| entry.position);
-        assert!(footer.is_none_or(|footer| last < footer.size), "an entry points to a batch");
+        assert!(footer.is_none_or(|footer| last < footer.size), "entry beyond the segment");
         let size = BLOCK_ENTRY_COUNT as usize;
         let whole = if footer.is_some() { entries.len() } else { entries.len() / size * size };
         let mut image = Vec::new();
@@ -297,7 +298,7 @@ impl Index {
         Ok(())
     }
 
-    /// Has lookups keep to the file that there is, though another may take over its name.
+    /// Keeps the current file open, so that lookups still use it after its path is replaced.
     pub(crate) fn pin(&self) -> io::Result<()> {
         let mut inner = self.write();
         if inner.stored_count > 0 {
@@ -306,14 +307,14 @@ impl Index {
         Ok(())
     }
 
-    /// Removes the file's name.
+    /// Unlinks the file.
     pub(crate) fn remove(&self) -> io::Result<()> {
         remove_if_there(&*self.storage, &self.path)
     }
 
-    /// Relies on a sealed segment's stored entries.
+    /// Initializes the index of a sealed segment whose file has `entry_count` entries.
     pub(crate) fn set_sealed(&self, entry_count: u32) {
-        assert!(self.read().tail.is_empty(), "no entry is in memory alone");
+        assert!(self.read().tail.is_empty(), "a sealed index has unstored entries");
         *self.write() = Inner { stored_count: entry_count, ..Inner::default() };
     }
 
@@ -329,11 +330,11 @@ impl Index {
         (from == blocks * BLOCK_SIZE).then_some(footer)
     }
 
-    /// Takes over the stored entries of an unsealed segment up to `limit`, the offset until which
-    /// the log was durable, and wipes the others: they may name batches that a crash has lost.
+    /// Loads the stored entries of an unsealed segment up to `limit`, the log's durable end, and
+    /// zeroes the later ones, which may point to batches that a crash has lost.
     ///
-    /// Returns the last entry taken over. Where the file is missing or corrupt that is an earlier
-    /// one or none; the walk from there notes the later ones again.
+    /// Returns the last entry loaded. If the file is missing or corrupt, that is an earlier entry
+    /// or none, and the recovery scan from there adds the later ones again.
     pub(crate) fn load(&self, limit: u64, file_size: u64) -> io::Result<Option<IndexEntry>> {
         let file = match self.storage.open_file(&self.path, Access::ReadWrite) {
             Ok(file) => file,
@@ -369,7 +370,7 @@ impl Index {
             file.sync()?;
         }
         let last = kept.last().copied();
-        assert!(last.as_ref().is_none_or(intact), "what a crash may have lost has no entry");
+        assert!(last.as_ref().is_none_or(intact), "index entry beyond the durable end");
         *self.write() = Inner {
             stored_count: count.saturating_sub(1) * BLOCK_ENTRY_COUNT,
             tail: kept,
@@ -387,9 +388,9 @@ impl Index {
         file.write_at(&[IoSlice::new(&encode_block(self.base, number, entries))], position)
     }
 
-    /// Forgets the entries of batches at or beyond `end` and the whole file: what it holds may be
-    /// overruled. The caller syncs the directory. Entries that only the file held are found again
-    /// by a background job.
+    /// Drops the entries at or beyond `end`, and deletes the file because it may describe truncated
+    /// batches. The caller syncs the directory. A background job rebuilds the entries that were
+    /// only in the file.
     pub(crate) fn truncate(&self, end: u64) -> io::Result<()> {
         let mut inner = self.write();
         inner.tail.retain(|e| self.base + u64::from(e.offset_delta) < end);

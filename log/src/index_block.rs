@@ -2,8 +2,8 @@
 //!
 //! # File `<base offset>.index`
 //!
-//! Blocks of [`BLOCK_SIZE`] bytes, then, once the segment is sealed, one footer. Little-endian.
-//! An index is a hint: whatever is corrupt or missing is found again by walking the batches.
+//! Blocks of [`BLOCK_SIZE`] bytes, then, once the segment is sealed, one footer. Little-endian. An
+//! index is a hint: corrupt or missing parts are rebuilt by scanning the batches.
 //!
 //! | bytes of a block | field |
 //! |---|---|
@@ -46,7 +46,7 @@ const _: () = assert!(FOOTER_SIZE < BLOCK_SIZE, "a footer does not count as a bl
 /// One point of a segment's sparse offset and time index: a batch boundary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct IndexEntry {
-    /// Base offset of the batch there, less the segment's.
+    /// Base offset of the batch, relative to the segment's base offset.
     pub(crate) offset_delta: u32,
     /// Where the batch begins.
     pub(crate) position: u32,
@@ -54,7 +54,7 @@ pub(crate) struct IndexEntry {
     pub(crate) max_timestamp_before: i64,
 }
 
-/// What is known of a segment that will not change again.
+/// Summary of a sealed segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Footer {
     pub(crate) base: u64,
@@ -68,7 +68,7 @@ pub(crate) struct Footer {
 
 /// Encodes block `number` of the segment at `base`.
 pub(crate) fn encode_block(base: u64, number: u32, entries: &[IndexEntry]) -> Vec<u8> {
-    assert!(entries.len() <= BLOCK_ENTRY_COUNT as usize, "a block holds no more");
+    assert!(entries.len() <= BLOCK_ENTRY_COUNT as usize, "too many entries for one block");
     let mut out = vec![0; BLOCK_SIZE as usize];
     out[..4].copy_from_slice(BLOCK_MAGIC);
     out[8..16].copy_from_slice(&base.to_le_bytes());
@@ -125,7 +125,7 @@ impl Footer {
         out
     }
 
-    /// Decodes the footer of the segment at `base`; `None` if it is corrupt or another's.
+    /// Decodes the footer of the segment at `base`; `None` if it is corrupt or another segment's.
     pub(crate) fn decode(bytes: &[u8], base: u64) -> Option<Self> {
         let intact = bytes.len() == FOOTER_SIZE as usize
             && bytes[..4] == FOOTER_MAGIC[..]
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_that_do_not_rise_are_refused() {
+    fn unordered_entries_are_rejected() {
         let mut wrong = entries(3);
         wrong.swap(1, 2);
         assert_eq!(decode_block(&encode_block(0, 0, &wrong), 0, 0), None);

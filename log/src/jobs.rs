@@ -1,8 +1,7 @@
 //! Work that a log hands out to be run on another thread: syncs and background maintenance.
 //!
-//! A job owns all it needs and may run at any later time, in any order with other jobs of the same
-//! log. What it did is told to the log by handing
-//! back its `Done`. A job that never runs delays things and breaks nothing.
+//! A job owns all its inputs and may run at any later time, in any order with other jobs of the
+//! same log. Pass its `Done` result back to the log. A job that never runs only delays progress.
 
 use std::fmt;
 use std::io;
@@ -33,22 +32,22 @@ pub struct SyncJob {
     pub(crate) end: u64,
     pub(crate) size: usize,
     pub(crate) files: FileSync,
-    /// All that the job is to make durable, if a WAL may do it.
+    /// All batches of the job, if they are eligible for the WAL.
     pub(crate) small: Option<SmallAppend>,
 }
 
-/// What it takes to have a log's own files durable.
+/// The files that must be synced to make a log durable without the WAL.
 pub(crate) struct FileSync {
-    /// In order of their base offsets: what lies before must be durable first.
+    /// In order of base offset, because earlier segments must be durable first.
     pub(crate) segments: SmallVec<[Arc<Segment>; 1]>,
-    /// Set where a name in the directory may not be durable.
+    /// Set if a directory entry may not be durable.
     pub(crate) dir: Option<(Arc<dyn Storage>, PathBuf)>,
     pub(crate) epochs: Option<(Arc<EpochsFile>, EpochsExtension)>,
     /// Another descriptor of the only segment, for a sync that overlaps others.
     pub(crate) descriptor: Option<Arc<dyn File>>,
 }
 
-/// Batches that continue what is durable, few enough for the WAL.
+/// Batches that start at the durable end and are small enough for the WAL.
 #[derive(Debug)]
 pub(crate) struct SmallAppend {
     pub(crate) base: u64,
@@ -56,18 +55,18 @@ pub(crate) struct SmallAppend {
     pub(crate) size: usize,
     /// Where they end in their segment.
     pub(crate) end_position: u64,
-    /// Nobody else has a copy of them.
+    /// No other replica has a copy of them.
     pub(crate) is_sole: bool,
     /// Their frame is written twice, however large it is.
     pub(crate) needs_two_copies: bool,
 }
 
-/// What became of a [`SyncJob`].
+/// The result of a [`SyncJob`].
 #[derive(Debug)]
 #[must_use]
 pub struct SyncDone {
     pub(crate) id: u64,
-    /// A [WAL](crate::wal) holds it; the segments are not synced.
+    /// Set if the batches were written to a [WAL](crate::wal) and the segments were not synced.
     pub(crate) in_wal: Option<InWal>,
     pub(crate) result: LogResult<()>,
 }
@@ -92,40 +91,40 @@ impl SyncJob {
         self.size
     }
 
-    /// Syncs. A failure is final and is never tried again.
+    /// Syncs. A failure is fatal and is never retried.
     pub fn run(self) -> SyncDone {
         SyncDone { id: self.id, in_wal: None, result: self.files.run() }
     }
 
-    /// Whether a [WAL](crate::wal) may do it instead.
+    /// Whether a [WAL](crate::wal) append may replace this sync.
     pub fn is_wal_eligible(&self) -> bool {
         self.small.is_some()
     }
 
-    /// Whether a WAL may do it, and nobody else has a copy of what it makes durable.
+    /// Whether the job is eligible for the WAL and no other replica has its batches.
     pub fn is_sole_copy(&self) -> bool {
         self.small.as_ref().is_some_and(|small| small.is_sole)
     }
 
-    /// Says that nobody else has a copy of what it makes durable.
+    /// Marks the job's batches as having no other replica.
     pub fn as_sole_copy(mut self) -> SyncJob {
         self.small.iter_mut().for_each(|small| small.is_sole = true);
         self
     }
 
-    /// Has a WAL write it twice, so that one corrupt copy loses nothing.
+    /// Makes the WAL write the batches twice, so that they survive one corrupt copy.
     pub fn with_two_copies(mut self) -> SyncJob {
         self.small.iter_mut().for_each(|small| small.needs_two_copies = true);
         self
     }
 
-    /// The same without a WAL.
+    /// Makes the job ineligible for the WAL.
     pub fn without_wal(mut self) -> SyncJob {
         self.small = None;
         self
     }
 
-    /// What a WAL has done.
+    /// Builds the result of a job whose batches a WAL has made durable.
     pub(crate) fn done_by_wal(mut self, copy: Option<Bytes>) -> SyncDone {
         let (Some(segment), Some(small)) = (self.files.segments.pop(), self.small) else {
             unreachable!("a WAL takes only small appends to one segment")
@@ -188,7 +187,7 @@ impl SyncDone {
 #[must_use]
 pub struct BackgroundJob(pub(crate) Work);
 
-/// What became of a [`BackgroundJob`].
+/// The result of a [`BackgroundJob`].
 #[derive(Debug)]
 #[must_use]
 pub struct BackgroundDone {
@@ -196,20 +195,20 @@ pub struct BackgroundDone {
     pub(crate) result: LogResult<()>,
 }
 
-/// Extension of a data file that is gone on purpose, up to its removal.
+/// Extension of a segment file that is marked as deleted and awaits removal.
 pub(crate) const DELETED_EXTENSION: &str = "log.deleted";
 
 pub(crate) enum Work {
-    /// Sync what is durable only in the WAL, in the log's own files.
+    /// Sync the segments whose batches are durable only in the WAL.
     SegmentSync(FileSync),
     /// Zero-fill a segment ahead of the writer.
     Prepare { segment: Arc<Segment>, target: u64 },
     /// Store the full blocks of an index.
     StoreIndex { segment: Arc<Segment>, fence: Arc<Fence>, generation: u64 },
-    /// Check a segment up to `size` and write its index again, with the footer if it was sealed by
-    /// then. One that is sealed since holds more than that.
+    /// Verify a segment up to `size` and rewrite its index. The footer is written only if the
+    /// segment was sealed when the job was created; otherwise it may have grown beyond `size`.
     Seal { segment: Arc<Segment>, size: u64, is_sealed: bool, fence: Arc<Fence>, generation: u64 },
-    /// Check what a segment holds before `end`, then give its page cache back.
+    /// Verify a segment up to `end`, then evict that range from the page cache.
     Evict { segment: Arc<Segment>, size: u64, end: u64, fence: Arc<Fence>, generation: u64 },
     /// Check every batch of a segment up to `size`.
     Scrub {
@@ -221,12 +220,11 @@ pub(crate) enum Work {
     },
     /// Install a producer snapshot.
     Snapshot { snapshots: Arc<Snapshots>, new: NewSnapshot },
-    /// Make the log's start durable and what lies before it tells of producers, then remove files
-    /// before it.
+    /// Persist the log start offset and the producer state before it, then remove the older files.
     Remove {
         storage: Arc<dyn Storage>,
         snapshots: Arc<Snapshots>,
-        /// Of those before this offset, where the first segment begins.
+        /// Base offset of the first remaining segment. `producers` is the state before it.
         first: u64,
         producers: Vec<u8>,
         start_file: Arc<StartFile>,
@@ -267,7 +265,7 @@ impl Work {
         }
     }
 
-    /// The segment that it is about, if it is about one.
+    /// The segment that the job works on, if any.
     fn segment(&self) -> Option<&Arc<Segment>> {
         match self {
             Self::Prepare { segment, .. }
@@ -332,19 +330,18 @@ fn store_index(segment: &Segment, fence: &Fence, generation: u64) -> LogResult<(
     segment.index.store(false).map_err(LogError::io(segment.path()))
 }
 
-/// Removes data files that lie before the log's start. `note` makes durable before what has to be
-/// known without them: the start, so that a crash midway leaves no gap that would be taken for a
-/// loss, and the producers.
+/// Removes data files before the log start. First, `note` persists the producer state and the log
+/// start offset, so that recovery after a crash does not report the removal as data loss.
 ///
-/// On a full disk there may be no space to write that down. Then the last of the files stays under
-/// another name, as the sign that it and all before it are gone on purpose. If the space that this
-/// frees is not enough either, the job fails, and is repeated.
+/// On a full disk `note` may fail. The last file is then renamed, to record that it and all earlier
+/// files were deleted on purpose. If `note` still fails after their space is freed, the job fails
+/// and is retried.
 fn remove(
     storage: &dyn Storage,
     note: impl Fn() -> LogResult<()>,
     paths: &[PathBuf],
 ) -> LogResult<()> {
-    debug_assert!(paths.is_sorted(), "the last one can stand for all of them");
+    debug_assert!(paths.is_sorted(), "the last path must be the newest segment");
     let Some((last, others)) = paths.split_last() else { return note() };
     match note() {
         Ok(()) => remove_segments(storage, paths),

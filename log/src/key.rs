@@ -33,7 +33,7 @@ impl PartialOrd for PartitionKey {
 /// Shown, and named on disk, as 32 hexadecimal digits, a dash and the partition: `…4f-12`.
 impl fmt::Display for PartitionKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // A padded `u128` takes several times as long, and a startup names every partition.
+        // Formatting a padded `u128` is several times slower, and startup formats every key.
         let digit = |value: u8| b"0123456789abcdef"[usize::from(value)];
         let digits = self.topic.map(|byte| [digit(byte >> 4), digit(byte & 0xf)]);
         let topic = str::from_utf8(digits.as_flattened()).map_err(|_| fmt::Error)?;
@@ -55,7 +55,7 @@ pub struct ParseKeyError;
 impl FromStr for PartitionKey {
     type Err = ParseKeyError;
 
-    /// Takes exactly what `Display` writes: one key has one name.
+    /// Accepts only the format that `Display` writes, so that each key has exactly one name.
     fn from_str(text: &str) -> Result<Self, ParseKeyError> {
         let (topic, partition) = text.split_once('-').ok_or(ParseKeyError)?;
         let is_canonical = topic.len() == 32

@@ -1,27 +1,26 @@
 //! One partition's durable log, and the broker's journal.
 //!
 //! ```text
-//! data_dir    whose directory it is, its lock, its partitions
+//! data_dir    the data directory's identity, lock and partitions
 //! wal         small appends of many logs, one sync for all of them
 //! journal     promises and durability marks of all partitions, one sync for many
 //! log         one partition: segments of record batches, indexes, producers, recovery
-//! compaction  sealed segments written again, without what is outdated
-//! view        what readers of a log share, without its owner
-//! jobs, sync  what may block, and the threads that do it
-//! storage     the seam to the device: os is the real one, memory a simulated disk with faults
+//! compaction  rewrites sealed segments without obsolete records
+//! view        read access to a log from other threads
+//! jobs, sync  blocking IO jobs, and the threads that run them
+//! storage     file system interface: os is the real one, memory a simulated disk with faults
 //! ```
 //!
-//! Nothing here knows of Paxos, of requests or of an async runtime. The caller brings those
-//! together and owes this package three things:
+//! This package does not depend on Paxos, requests or an async runtime. The caller must follow
+//! three rules:
 //!
-//! 1. A log's `durable_end` moves only with a finished sync job, or one that a WAL has done. Only
-//!    when the log's own files are synced is a durability mark given to the journal. Before a
-//!    truncation cuts synced entries, the lower mark is durable, and the log's WAL entries are
-//!    invalidated.
+//! 1. A log's `durable_end` advances only when a sync job completes, directly or through a WAL.
+//!    Write a durability mark to the journal only after the log's own files are synced. Before
+//!    truncating synced batches, persist the lower mark and invalidate the log's WAL entries.
 //! 2. After a failed write or sync of anything, the data directory is marked suspect and the
 //!    process ends. Resource exhaustion (of space, descriptors or memory) is not such a failure:
-//!    refuse appends, keep serving.
-//! 3. What may block runs on the threads of `sync`, and so do reads that are not resident.
+//!    reject appends and keep serving.
+//! 3. Run blocking jobs on the threads of `sync`, including reads that miss the page cache.
 
 pub mod bit_flip;
 pub mod check;

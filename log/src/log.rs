@@ -11,19 +11,19 @@
 //! | durable end | first offset not known to be synced | up: a sync that returned Ok; down: truncate |
 //! | end | first offset not appended | up: append; down: truncate |
 //!
-//! What lies between the segment-synced end and the durable end is held by a [WAL](crate::wal),
-//! which brings it back to the segments at the next start. Without one the two are the same.
+//! Batches between the segment-synced end and the durable end are in a [WAL](crate::wal), which the
+//! next startup replays into the segments. Without a WAL the two ends are equal.
 //!
 //! # The owner's duties
 //!
-//! One owner drives a log; views read beside it. After any change the owner
+//! One owner drives a log; views read it concurrently. After any change the owner
 //! 1. polls [`Log::poll_sync`] and runs the job on a thread that may block, hands the result to
 //!    [`Log::handle_synced`], and ends the process if that reports a failure;
 //! 2. does the same with [`Log::poll_background`] and [`Log::handle_background`];
-//! 3. notes the segment-synced end in the journal as the partition's mark, and passes the last mark
-//!    to [`Log::open`];
-//! 4. makes a *lower* mark durable before it truncates below the last one, since whatever is
-//!    missing below the mark after a crash is taken for corruption, never for a truncation;
+//! 3. records the segment-synced end in the journal as the partition's durability mark, and passes
+//!    the last mark to [`Log::open`];
+//! 4. makes a *lower* mark durable before it truncates below the last one, since recovery treats
+//!    batches that are missing below the mark as corruption;
 //! 5. calls [`Log::tick`] about once a second and [`Log::retain`] every few minutes.
 //!
 //! An owner that must not wait for the disk [lends](Log::lend) the log to another thread for the
@@ -75,7 +75,7 @@ use crate::storage::Storage;
 use crate::transactions::Transactions;
 use crate::view::{LogView, Shared};
 
-/// One partition's log. See the module's page for the owner's duties.
+/// One partition's log. See the module documentation for the owner's duties.
 #[derive(Debug)]
 pub struct Log {
     pub(crate) storage: Arc<dyn Storage>,
@@ -90,14 +90,14 @@ pub struct Log {
     pub(crate) wal_end: u64,
     /// What was appended since the last sync was polled.
     pub(crate) unsynced: Unsynced,
-    /// A large batch, part of which is written behind the end.
+    /// A large batch that is partly written after the log end.
     pub(crate) staged: Option<Staged>,
     /// Sealed segments that no sync has covered yet, oldest first.
     pub(crate) rolled: Vec<Arc<Segment>>,
-    /// How often names in the directory changed, and how many of those changes are durable.
+    /// Number of changes to the directory's entries. `durable_dir_changes` of them are synced.
     pub(crate) dir_changes: u64,
     pub(crate) durable_dir_changes: u64,
-    /// Oldest first.
+    /// The syncs in flight, oldest first.
     pub(crate) syncs: Vec<SyncInFlight>,
     pub(crate) next_sync_id: u64,
     /// Nothing was synced since the log was opened: zeros in the file may be in memory only.
@@ -116,11 +116,11 @@ pub struct Log {
     /// All offsets that are known to be unreadable, the faulty ones included.
     pub(crate) corrupt: Vec<Range<u64>>,
     pub(crate) progress: Arc<ProgressFile>,
-    /// A [`Compaction`](crate::Compaction) is out.
+    /// A [`Compaction`](crate::Compaction) is in progress.
     pub(crate) is_compacting: bool,
-    /// What it has put in the place of other segments, and the log has yet to take in.
+    /// Segments that the compaction has replaced on disk, but not yet in the segment list.
     pub(crate) rewritten: Arc<Mutex<Vec<Rewritten>>>,
-    /// Its files were [repaired](Log::repair): what memory holds of them is outdated.
+    /// The files were [repaired](Log::repair), so the in-memory state is stale.
     pub(crate) is_repaired: bool,
     /// It was one empty segment when it was opened, and no write was attempted since.
     pub(crate) is_blank: bool,
@@ -142,16 +142,16 @@ impl Log {
         Ok(log)
     }
 
-    /// Opens a log and brings it into order after whatever happened.
+    /// Opens a log and runs recovery.
     ///
-    /// `durable_mark` is the partition's last mark in the journal. Bad bytes at or beyond it were
-    /// never acknowledged and are cut with all that follows; bad bytes below it are corruption,
-    /// which is reported and never cut. What is intact beyond the mark is kept, and becomes durable
-    /// by the next sync.
+    /// `durable_mark` is the partition's last durability mark in the journal. Invalid bytes at or
+    /// beyond it count as unacknowledged, and the log is truncated there. Invalid bytes below it
+    /// are corruption, which is reported and never truncated. Intact batches beyond the mark are
+    /// kept, and become durable with the next sync.
     ///
     /// # Errors
-    /// [`LogError::Io`], [`LogError::StartUnknown`]. Corruption of batches is no error here, but
-    /// part of the report.
+    /// [`LogError::Io`], [`LogError::StartUnknown`]. Corruption of batches is not an error here,
+    /// but part of the report.
     pub fn open(
         storage: Arc<dyn Storage>,
         dir: &Path,
@@ -176,28 +176,29 @@ impl Log {
         self.durable_end
     }
 
-    /// First offset that is not known to be on the device in the log's own files: up to here its
-    /// mark in the journal may go.
+    /// First offset that is not known to be synced in the segments. The durability mark in the
+    /// journal must not exceed it.
     pub fn segment_synced_end(&self) -> u64 {
         self.segment_synced_end
     }
 
-    /// The durable end when a WAL last moved it; 0 before. Up to here a WAL vouches for the log, or
-    /// has done so until the segments were synced.
+    /// The durable end after the latest WAL append; 0 if there was none. The WAL guarantees the
+    /// log's durability up to this offset until the segments are synced.
     pub fn wal_end(&self) -> u64 {
         self.wal_end
     }
 
     /// Acknowledged offsets at the log's end that could not be read when it was opened. While there
-    /// are any, [`Log::append`] refuses; [`Log::truncate`] to their start gives them up, after
-    /// which they can be appended again from a peer.
+    /// are any, [`Log::append`] fails; [`Log::truncate`] to their start discards them, after which
+    /// they can be appended again from a peer.
     pub fn faulty(&self) -> Option<Range<u64>> {
         self.faulty.clone()
     }
 
-    /// Acknowledged offsets that are known to be unreadable: those found at the start, anywhere in
+    /// Acknowledged offsets that are known to be unreadable: those found at startup, anywhere in
     /// the log, and those found by maintenance and by readers since. A replica must not vote on
-    /// them before they are repaired. Batches between and behind them can be read, and appended.
+    /// them before they are repaired. Batches between and after them can be read, and appends are
+    /// allowed.
     pub fn corrupt(&self) -> &[Range<u64>] {
         &self.corrupt
     }
@@ -217,10 +218,10 @@ impl Log {
         self.shared.transactions()
     }
 
-    /// The first offset that a transaction without a decided marker has, if it lies before
-    /// `decided_end`; else that.
+    /// The last stable offset: the first offset of the oldest transaction without a decided marker,
+    /// or `decided_end` if that is lower.
     pub fn stable_end(&self, decided_end: u64) -> u64 {
-        // The lock is free again before it is taken to write.
+        // Release the read lock before taking the write lock.
         let are_decided = self.shared.transactions().are_decided();
         if are_decided {
             return decided_end;
@@ -254,8 +255,8 @@ impl Log {
         &self.storage
     }
 
-    /// Makes everything durable, stores what shortens the next start, and gives the log up. Jobs
-    /// that are still out may run or not.
+    /// Syncs the log, stores the index and snapshot that speed up the next startup, and closes it.
+    /// Outstanding jobs may still run, or be dropped.
     ///
     /// # Errors
     /// As [`Log::handle_synced`].
@@ -278,52 +279,54 @@ impl Log {
         self.faulty.as_ref().map_or(Ok(()), |faulty| Err(LogError::Faulty(faulty.clone())))
     }
 
-    /// Poisons the log because of a failed write or sync, and names the failure.
+    /// Poisons the log after a failed write or sync, and returns the error with its path.
     pub(crate) fn poison(&mut self, error: io::Error, path: &Path) -> LogError {
         self.poisoned = true;
         LogError::Io { path: path.to_owned(), source: error }
     }
 
-    /// Asserts what must always hold.
+    /// Asserts the log's invariants.
     pub(crate) fn check(&self) {
         let (end, epochs) = (self.end(), self.epochs.entries());
-        assert!(self.start() <= self.segment_synced_end, "the start is synced to the segments");
+        assert!(self.start() <= self.segment_synced_end, "log start beyond segment-synced end");
         assert!(
             self.segment_synced_end <= self.durable_end,
-            "what is synced to the segments is durable"
+            "segment-synced end beyond durable end"
         );
-        assert!(self.durable_end <= end, "durable is appended");
-        assert!(self.wal_end <= self.durable_end, "what the WAL holds is durable");
-        assert!(self.stored_epoch_count <= epochs.len(), "stored is known");
-        assert!(epochs.last().is_none_or(|epoch| epoch.start < end), "an epoch has a batch");
-        assert!(self.durable_dir_changes <= self.dir_changes, "durable is changed");
+        assert!(self.durable_end <= end, "durable end beyond log end");
+        assert!(self.wal_end <= self.durable_end, "WAL end beyond durable end");
+        assert!(self.stored_epoch_count <= epochs.len(), "stored epoch count exceeds the history");
+        assert!(epochs.last().is_none_or(|epoch| epoch.start < end), "epoch starts after the log");
+        assert!(self.durable_dir_changes <= self.dir_changes, "too many synced directory changes");
         let is_behind = |faulty: &Range<u64>| faulty.start == end && faulty.end > end;
-        assert!(self.faulty.as_ref().is_none_or(is_behind), "what is faulty follows the end");
+        assert!(self.faulty.as_ref().is_none_or(is_behind), "faulty range is not at the log end");
         let is_known = |faulty: &Range<u64>| self.corrupt.contains(faulty);
-        assert!(self.faulty.as_ref().is_none_or(is_known), "what is faulty is corrupt");
+        assert!(self.faulty.as_ref().is_none_or(is_known), "faulty range is not listed as corrupt");
         self.unsynced.check(self.durable_end, end);
         self.maintenance.check(self.durable_end);
         let is_behind_end = |staged: &Staged| staged.is_in(&self.active);
-        assert!(self.staged.as_ref().is_none_or(is_behind_end), "what is staged comes next");
-        assert!(self.staged.is_none() || self.faulty.is_none(), "nothing follows what is faulty");
+        assert!(self.staged.as_ref().is_none_or(is_behind_end), "staged in an inactive segment");
+        assert!(self.staged.is_none() || self.faulty.is_none(), "staged after a faulty range");
         let latest = || self.shared.epochs().latest();
-        debug_assert_eq!(latest(), self.epochs.latest(), "readers know all epochs");
+        debug_assert_eq!(latest(), self.epochs.latest(), "readers have a stale epoch history");
     }
 
-    /// Asserts what must hold whenever the segments have changed.
+    /// Asserts the invariants of the segment list, after it has changed.
     pub(crate) fn check_segments(&self) {
         let (segments, active) = (self.shared.segments(), &self.active);
         let is_last = segments.last().is_some_and(|last| Arc::ptr_eq(last, active));
-        assert!(is_last, "the active segment is the last one");
-        assert!(!active.is_sealed(), "the active segment is open");
-        assert!(active.found_size() <= active.size(), "what was found in it is still there");
+        assert!(is_last, "the active segment is not the last one");
+        assert!(!active.is_sealed(), "the active segment is sealed");
+        assert!(active.found_size() <= active.size(), "recovered size exceeds the segment size");
         let lies_before = |rolled: &Arc<Segment>| rolled.end() <= active.base();
-        assert!(self.rolled.last().is_none_or(lies_before), "what was rolled lies before it");
-        debug_assert!(self.rolled.iter().all(|rolled| rolled.is_sealed()), "and is sealed");
+        assert!(
+            self.rolled.last().is_none_or(lies_before),
+            "rolled segment overlaps the active one"
+        );
+        debug_assert!(self.rolled.iter().all(|rolled| rolled.is_sealed()), "unsealed after a roll");
     }
 
-    /// An error before anything was written: resource exhaustion is ordinary, everything else
-    /// final.
+    /// Handles an error that preceded any write. Poisons the log unless it is resource exhaustion.
     pub(crate) fn refused(&mut self, error: io::Error, path: &Path) -> LogError {
         self.poisoned |= !is_resource_exhausted(&error);
         LogError::io(path)(error)

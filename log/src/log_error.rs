@@ -1,4 +1,4 @@
-//! What can go wrong in a partition's log.
+//! Errors of a partition's log.
 
 pub use crate::deprecated::in_log_error::*;
 use std::io;
@@ -11,33 +11,33 @@ use crate::error::is_resource_exhausted;
 /// Why an operation on a [`Log`](crate::Log) or [`LogView`](crate::LogView) failed.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// There is no more of something for now, such as space on the device or open files. Nothing
-    /// was appended; a later append may succeed.
+    /// A resource such as disk space or file descriptors is temporarily exhausted. Nothing was
+    /// appended; a later append may succeed.
     #[error("{}: {source}", .path.display())]
     Shortage {
-        /// The file or directory that could not have it.
+        /// The affected file or directory.
         path: PathBuf,
-        /// What the system reported.
+        /// The underlying error.
         source: io::Error,
     },
     /// The offset lies before the log's start or beyond the given end.
     #[error("offset {offset} is outside {}..{}", .held.start, .held.end)]
     OutOfRange {
-        /// What was asked for.
+        /// The requested offset.
         offset: u64,
-        /// What the log holds.
+        /// The log's offset range.
         held: Range<u64>,
     },
     /// The offset is not the boundary of two batches.
     #[error("offset {offset} lies inside a batch")]
     InsideBatch {
-        /// What was asked for.
+        /// The requested offset.
         offset: u64,
     },
     /// Batches are not contiguous to the log's end, or their leader epochs run backwards.
     #[error("batch at offset {base_offset}, leader epoch {leader_epoch} does not continue the log")]
     NotContiguous {
-        /// Base offset of the refused batch.
+        /// Base offset of the rejected batch.
         base_offset: u64,
         /// Its leader epoch.
         leader_epoch: i32,
@@ -56,7 +56,7 @@ pub enum LogError {
         reason: Corruption,
     },
     /// The log holds acknowledged records that it cannot read (see [`Log::faulty`](crate::Log)):
-    /// nothing is appended behind them before they are repaired.
+    /// appends are rejected until they are repaired.
     #[error("offsets {}..{} are corrupt; repair them before appending", .0.start, .0.end)]
     Faulty(Range<u64>),
     /// The log start file is corrupt, so where the log starts is not known.
@@ -73,21 +73,21 @@ pub enum LogError {
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// What the system reported.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
-/// What is wrong with bytes that should be a batch.
+/// The way in which a stored batch is corrupt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Corruption {
-    /// They are not the form of a batch, or the checksum is wrong.
+    /// The batch is malformed, or its checksum is wrong.
     #[error(transparent)]
     Batch(#[from] BatchError),
     /// The base offset does not continue the batch before.
     #[error("base offset {found} instead of {expected}")]
     BaseOffset {
-        /// What the header says.
+        /// The value in the header.
         found: u64,
         /// Where the batch before ended.
         expected: u64,
@@ -95,7 +95,7 @@ pub enum Corruption {
     /// The batch ends beyond the log.
     #[error("a batch ends at offset {found}, beyond the log's end at {expected}")]
     EndOffset {
-        /// What the header says.
+        /// The value in the header.
         found: u64,
         /// Where the log ends.
         expected: u64,
@@ -103,12 +103,12 @@ pub enum Corruption {
     /// The leader epoch differs from the history's, or runs backwards.
     #[error("leader epoch {found} instead of {expected}")]
     LeaderEpoch {
-        /// What the header says.
+        /// The value in the header.
         found: i32,
-        /// What the history says.
+        /// The epoch in the history.
         expected: i32,
     },
-    /// The device cannot read them.
+    /// The device reported a read error.
     #[error("not readable")]
     Unreadable,
     /// The segment ends early, or its file is missing.
@@ -119,7 +119,7 @@ pub enum Corruption {
 pub(crate) type LogResult<T> = Result<T, LogError>;
 
 impl LogError {
-    /// Resource exhaustion, or a failure of the device.
+    /// Returns a closure that classifies an IO error as resource exhaustion or a device failure.
     pub(crate) fn io(path: &Path) -> impl FnOnce(io::Error) -> Self {
         move |source| match is_resource_exhausted(&source) {
             true => Self::Shortage { path: path.to_owned(), source },

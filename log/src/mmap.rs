@@ -1,5 +1,5 @@
-//! Read-only shared mappings of files, who has any, huge pages, writeback, and one setting of the
-//! allocator: the workspace's only `unsafe` calls to the system.
+//! The workspace's only `unsafe` system calls: read-only file mappings, file leases, huge pages,
+//! writeback, and one allocator setting.
 #![expect(unsafe_code, reason = "mapping a file is unsafe by nature; all of it is in this module")]
 
 use std::fs;
@@ -21,7 +21,7 @@ const RESIDENCY_PAGE_COUNT: usize = 1024;
 /// `F_SETSIG` of `fcntl(2)`.
 const SET_SIGNAL: libc::c_int = 10;
 
-/// How far the mapping of a file that has grown reaches beyond its end. A new mapping for every
+/// How far the mapping of a file that has grown reaches beyond its end. A new mapping forevery
 /// append would interrupt all cores to flush their TLBs. A much longer one would keep the pages
 /// that were read in the resident memory of the process.
 const GROWTH_SIZE: usize = 4 << 20;
@@ -45,7 +45,7 @@ impl Map {
     /// lives: touching a page beyond the end kills the process. `OsFile` keeps both promises.
     ///
     /// # Errors
-    /// Whatever the system reports, and `ENOMEM` when this process has enough mappings.
+    /// Any IO error, and `ENOMEM` when this process has enough mappings.
     pub(crate) fn extend(&mut self, file: &fs::File, size: usize) -> io::Result<()> {
         if size <= self.bytes.len() {
             return Ok(());
@@ -61,11 +61,11 @@ impl Map {
     }
 }
 
-/// Mappings of files that this process has.
+/// Number of file mappings in this process.
 static COUNT: AtomicUsize = AtomicUsize::new(0);
 
-/// Most of them: half of what the system lets a process have. Memory and threads are mappings, too,
-/// and a process that gets none for them ends.
+/// Limit on file mappings: half of `vm.max_map_count`. The heap and thread stacks need mappings
+/// too, and the process aborts if it cannot get those.
 static COUNT_LIMIT: LazyLock<usize> = LazyLock::new(|| {
     let limit = fs::read_to_string("/proc/sys/vm/max_map_count").ok();
     limit.and_then(|limit| limit.trim().parse().ok()).unwrap_or(1 << 16) / 2
@@ -103,7 +103,7 @@ impl AsRef<[u8]> for Prefix {
     }
 }
 
-/// A place among a limited number, given back on drop.
+/// A permit from a bounded counter, released on drop.
 #[derive(Debug)]
 struct Place<'a>(&'a AtomicUsize);
 
@@ -126,7 +126,7 @@ impl Drop for Place<'_> {
 #[derive(Debug)]
 pub(crate) struct HugePage {
     map: Arc<MmapRaw>,
-    /// What no [`Part`] refers to.
+    /// The range that no [`Part`] refers to.
     free: Range<usize>,
 }
 
@@ -146,7 +146,8 @@ impl HugePage {
         let start = map.as_ptr().addr().wrapping_neg() % Self::SIZE;
         // If any of these calls fails, the memory has ordinary pages.
         let _ = map.advise_range(Advice::HugePage, start, Self::SIZE);
-        // The allocator turns huge pages off for the whole process. That counts at the first write.
+        // The allocator disables huge pages for the process. The setting applies at the first
+        // write.
         let _allowing = ALLOWING.lock();
         let were_off = transparent_huge_pages_are_disabled() == Ok(true);
         let _ = disable_transparent_huge_pages(false);
@@ -168,8 +169,8 @@ impl HugePage {
         is_unused
     }
 
-    /// Gives `write` the free bytes, which hold anything, and returns as many as it says it wrote.
-    /// The next part begins at a multiple of `alignment`.
+    /// Passes the free bytes, which are not zeroed, to `write`, and returns as many as it reports
+    /// written. The next part begins at a multiple of `alignment`.
     pub(crate) fn fill(
         &mut self,
         alignment: usize,
@@ -235,9 +236,9 @@ pub(crate) fn start_writeback(file: &fs::File, range: Range<u64>) {
     unsafe { libc::sync_file_range(file.as_raw_fd(), start, size, libc::SYNC_FILE_RANGE_WRITE) };
 }
 
-/// Has the thread that frees a small block merge it with its neighbours. Otherwise glibc leaves
-/// that to the thread that allocated it, all at once: a shard stands still for 50 ms when another
-/// thread has dropped its large map. To be called first in `main`.
+/// Disables glibc's fast bins, so that small blocks are coalesced when they are freed. Otherwise
+/// the allocating thread later coalesces them all at once, which stalls a shard for 50 ms after
+/// another thread has dropped its large map. Call it first in `main`.
 pub fn merge_freed_memory_at_once() {
     #[cfg(target_env = "gnu")]
     // SAFETY: the call takes two numbers, and holds the allocator's lock. Blocks that wait to be
@@ -251,9 +252,9 @@ pub fn merge_freed_memory_at_once() {
 /// grants a write lease on that condition only (`fcntl(2)`, `F_SETLEASE`).
 ///
 /// # Errors
-/// `Unsupported` unless the file system is known to have its files to itself: where it lies on
-/// another, a map belongs to the file below, and a lease tells nothing of it. Any other where the
-/// system grants no lease.
+/// `Unsupported` unless the file system is ext4, XFS or Btrfs: on a stacked file system, a mapping
+/// belongs to the underlying file and a lease does not detect it. Any other error means that the
+/// kernel grants no lease.
 pub(crate) fn is_sole_user(file: &fs::File) -> io::Result<bool> {
     let file_system = rustix::fs::fstatfs(file)?.f_type;
     if ![libc::EXT4_SUPER_MAGIC, libc::XFS_SUPER_MAGIC, libc::BTRFS_SUPER_MAGIC]
@@ -268,11 +269,11 @@ pub(crate) fn is_sole_user(file: &fs::File) -> io::Result<bool> {
             _ => Err(io::Error::last_os_error()),
         }
     };
-    // Whoever opens the file while the lease is held has the system send a signal, by default one
-    // that ends the process. This one does nothing.
+    // Opening the file while the lease is held raises a signal, which by default terminates the
+    // process. SIGURG is ignored instead.
     control(SET_SIGNAL, libc::SIGURG)?;
     match control(libc::F_SETLEASE, libc::F_WRLCK) {
-        // It has told what was asked. Kept, it would have whoever opens the file wait.
+        // Release the lease at once, because holding it would block other opens of the file.
         Ok(()) => control(libc::F_SETLEASE, libc::F_UNLCK).map(|()| true),
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(false),
         Err(error) => Err(error),
@@ -284,12 +285,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_are_limited_and_come_back() {
+    fn permits_are_limited_and_released_on_drop() {
         let count = AtomicUsize::new(0);
         let first = Place::take(&count, 2).expect("free");
         let _second = Place::take(&count, 2).expect("free");
         assert!(Place::take(&count, 2).is_none());
-        assert_eq!(count.load(Ordering::Relaxed), 2, "a rejection frees no place");
+        assert_eq!(count.load(Ordering::Relaxed), 2, "a rejection releases no permit");
         drop(first);
         assert!(Place::take(&count, 2).is_some());
     }

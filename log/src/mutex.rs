@@ -1,8 +1,8 @@
-//! Taking a lock.
+//! Mutex helpers.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Locks, also after a panic elsewhere: what these locks guard is never left half changed.
+/// Locks a mutex, ignoring poisoning: the guarded data is never left partly updated.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -130,7 +130,7 @@ impl Storage for OsStorage {
             }
             Err(fs::TryLockError::Error(error)) => return Err(error.into()),
         }
-        // The number only helps a reader of the error message, so a full disk does not matter.
+        // The process id is only used in an error message, so a failed write is ignored.
         let holder = file
             .set_len(0)
             .and_then(|()| file.write_all_at(format!("{}\n", std::process::id()).as_bytes(), 0));
@@ -173,8 +173,9 @@ fn describe(dir: &OwnedFd, entry: &RawDirEntry<'_>) -> io::Result<Option<Entry>>
     Ok(Some(Entry { name: name.to_string_lossy().into_owned(), kind, size }))
 }
 
-/// Does not request the file's timestamps. After that, Linux 6.13 and later give the next write an
-/// exact one, which dirties the inode; and each overlapping sync opens its segment again.
+/// Returns the size without requesting timestamps. After a timestamp query, Linux 6.13 and later
+/// give the next write a fine-grained timestamp, which dirties the inode. That would happen often,
+/// because each overlapping sync reopens its segment.
 fn regular_file_size(file: &fs::File) -> io::Result<u64> {
     let fields = StatxFlags::TYPE | StatxFlags::SIZE;
     let (is_file, size) = match rustix::fs::statx(file, c"", AtFlags::EMPTY_PATH, fields) {
@@ -192,7 +193,7 @@ fn read_holder(file: &fs::File) -> Option<u32> {
     text.trim().parse().ok()
 }
 
-/// `flock` belongs to the open file: closing it, also by dying, gives the lock back.
+/// Holds an `flock`, which is released when the file is closed or the process exits.
 #[derive(Debug)]
 struct OsLock {
     _file: fs::File,
@@ -204,18 +205,18 @@ impl Lock for OsLock {}
 #[derive(Debug)]
 struct OsFile {
     file: fs::File,
-    /// Length as far as this handle wrote or found it. Never beyond the real one, never shrinks.
+    /// The length known to this handle. It never shrinks or exceeds the real length.
     size: AtomicU64,
     /// One writer changes the length at a time.
     growth: Mutex<()>,
     /// A prefix of the file; made by the first read, and extended when a read passes its end.
     map: RwLock<mmap::Map>,
-    /// Set by the first final failure; every later write and sync is refused.
+    /// Set by the first fatal error; every later write and sync is rejected.
     failed: AtomicBool,
-    /// The device could not read a part. To touch that in the mapping would end the process.
+    /// Part of the file is unreadable. Accessing it through the mapping would kill the process.
     is_corrupt: AtomicBool,
-    /// It is open for a moment only. That is not worth a mapping, and what it could not read may
-    /// have been forgotten with an earlier handle.
+    /// The file is open only briefly, so reads copy: a mapping is not worth creating, and an
+    /// earlier handle may have seen a read error that this one does not know of.
     is_brief: AtomicBool,
     direct: Direct,
 }
@@ -241,7 +242,7 @@ impl OsFile {
         Ok(())
     }
 
-    /// Notes a failure as final unless a resource is merely exhausted.
+    /// Marks the file as failed on any error other than resource exhaustion.
     fn note<T>(&self, result: io::Result<T>) -> io::Result<T> {
         if let Err(error) = &result
             && !is_resource_exhausted(error)
@@ -252,7 +253,7 @@ impl OsFile {
     }
 
     /// Runs a write that ends at `end`. One that passes the file's end holds the growth lock, and
-    /// gives back what it took from the device when that turns out to be full.
+    /// restores the old length if the disk is full.
     fn write_up_to(&self, end: u64, write: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         self.refuse_if_failed()?;
         if end <= self.size() {
@@ -266,7 +267,7 @@ impl OsFile {
             Ok(()) => self.size.store(size.max(end), Ordering::Release),
             Err(error) if is_resource_exhausted(error) => {
                 let mapped = self.map.read().unwrap_or_else(PoisonError::into_inner).bytes().len();
-                assert!(mapped as u64 <= size, "nobody can touch what goes away here");
+                assert!(mapped as u64 <= size, "truncating a mapped range");
                 self.note(self.file.set_len(size))?;
             }
             Err(_) => {}
@@ -332,7 +333,7 @@ impl File for OsFile {
                 write_all_parts(&self.file, some, position)?;
                 position += some.iter().map(|part| part.len() as u64).sum::<u64>();
             }
-            assert_eq!(position, end, "every part has its place");
+            assert_eq!(position, end, "the write ended at the wrong position");
             Ok(())
         })
     }
@@ -365,7 +366,7 @@ impl File for OsFile {
 
     fn sync(&self) -> io::Result<()> {
         self.refuse_if_failed()?;
-        // A full disk that shows only now has lost pages that were taken as written: final too.
+        // A full disk during a sync has lost pages that counted as written, so it is fatal too.
         self.file.sync_data().map_err(|error| {
             self.failed.store(true, Ordering::Release);
             io::Error::other(error)
@@ -414,7 +415,7 @@ impl File for OsFile {
         if mmap::populate(&self.read(range.clone())?) {
             return Ok(());
         }
-        // The same without the mapping, which also tells what is wrong.
+        // Fall back to plain reads, which also return the actual error.
         let mut buffer = vec![0; LOAD_SIZE];
         let mut left = range;
         while !left.is_empty() {
@@ -497,6 +498,6 @@ fn parts_from<'a>(parts: &'a [IoSlice<'_>], mut skip: usize) -> Vec<IoSlice<'a>>
             rest.push(IoSlice::new(&part[from..]));
         }
     }
-    assert_eq!(skip, 0, "only what was written is left out");
+    assert_eq!(skip, 0, "skipped more bytes than the parts have");
     rest
 }

@@ -7,7 +7,7 @@ use crate::batch::Batch;
 /// Bodies that are not larger than this are cheaper to copy together than to share.
 const COPIED_SIZE: usize = 4 << 10;
 
-/// Batches back to back. Large bodies are shared, the rest is copied together.
+/// Encodes batches as consecutive buffers. Large bodies are shared; the rest is copied.
 pub fn pieces<'a>(batches: impl Iterator<Item = &'a Batch> + Clone) -> Vec<Bytes> {
     let copied = |batch: &Batch| match batch.body().len() {
         size if size <= COPIED_SIZE => batch.size(),

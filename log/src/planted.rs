@@ -1,5 +1,5 @@
-//! Known ways to get this wrong, for the simulator to plant. Without the feature `planted-bugs`
-//! nothing here can be switched on, and the compiler drops every branch that asks.
+//! Deliberate bugs for the simulator to find. Without the feature `planted-bugs` none can be
+//! enabled, and the compiler removes the branches that test for them.
 
 #![cfg_attr(not(feature = "planted-bugs"), allow(dead_code, unreachable_pub))]
 
@@ -8,21 +8,21 @@
 pub enum PlantedBug {
     /// The producer states are not rebuilt after a restart.
     DedupForgotten,
-    /// What is corrupt below the mark is cut like a torn tail.
+    /// Corruption below the durability mark is truncated like a torn tail.
     TornTailBelowMark,
-    /// What is cut is not overwritten with zeros.
+    /// Truncated bytes are not zeroed.
     CutNotZeroed,
-    /// The name of a new segment is not made durable.
+    /// The directory is not synced after a segment is created.
     DirectoryNotSynced,
-    /// A sync that failed is tried again and believed.
+    /// A failed sync is retried, and the retry's success is trusted.
     SyncRetried,
-    /// A log's WAL entries are not invalidated before the log is cut.
+    /// A log's WAL entries are not invalidated before the log is truncated.
     InvalidationNotWritten,
     /// A WAL file is used again before its entries are synced to their segments.
     WalReusedEarly,
-    /// A corrupt frame of a WAL is taken for the end of what was written.
+    /// A corrupt WAL frame is treated as the end of the WAL.
     CorruptFrameEnds,
-    /// What is staged of one batch is taken for the beginning of another.
+    /// The staged pieces of one batch are used for another batch.
     StagedForAnother,
     /// A segment is synced without the batches in its buffer.
     BufferNotSynced,
@@ -31,7 +31,7 @@ pub enum PlantedBug {
 }
 
 impl PlantedBug {
-    /// Every bug there is.
+    /// All planted bugs.
     pub const ALL: [PlantedBug; 11] = [
         PlantedBug::DedupForgotten,
         PlantedBug::TornTailBelowMark,
@@ -57,7 +57,7 @@ mod switch {
         static PLANTED: Cell<Option<PlantedBug>> = const { Cell::new(None) };
     }
 
-    /// Plants a bug in every log that this thread works on, or takes it back.
+    /// Plants a bug in every log that this thread works on. `None` removes it.
     pub fn plant(bug: Option<PlantedBug>) {
         PLANTED.set(bug);
     }

@@ -1,4 +1,4 @@
-//! Producer states: what makes a repeated batch of an idempotent producer a duplicate.
+//! Producer state, which detects duplicate batches of idempotent producers.
 //!
 //! A pure function of the batches of the log, so every replica that holds the same batches holds
 //! the same states. A snapshot (see [`ProducerStates::encode`]) only shortens the replay after a
@@ -32,7 +32,7 @@ pub const REMEMBERED_BATCH_COUNT: usize = 5;
 /// The first producer id of those that brokers use for scheduled delivery; the low 56 bits vary.
 pub const SCHEDULER_IDS: i64 = 0x53 << 56;
 
-/// Least time for which a scheduler is remembered. Unlike a client, it retries without a timeout.
+/// Minimum expiration time of a scheduler's state. Unlike a client, it retries without a timeout.
 const SCHEDULER_EXPIRATION_MS: u64 = 30 * 86_400_000;
 
 /// Whether a producer is a broker's scheduler. Its epoch and base sequence together number its
@@ -42,7 +42,7 @@ pub fn is_scheduler(producer_id: i64) -> bool {
 }
 
 const MAGIC: &[u8; 4] = b"SYPS";
-/// Of a log that knows of no transaction.
+/// Snapshot version without transaction state.
 const PLAIN_VERSION: u32 = 1;
 const VERSION: u32 = 2;
 const NO_EPOCH: i32 = -1;
@@ -50,7 +50,7 @@ const HEAD_SIZE: usize = 24;
 const PRODUCER_SIZE: usize = 20;
 const BATCH_SIZE: usize = 28;
 
-const _: () = assert!(REMEMBERED_BATCH_COUNT <= u8::MAX as usize, "one byte counts them");
+const _: () = assert!(REMEMBERED_BATCH_COUNT <= u8::MAX as usize, "the count must fit a byte");
 
 /// The producer fields of one batch, as they are applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -111,18 +111,18 @@ pub struct RememberedBatch {
 pub struct ProducerState {
     /// The newest epoch seen.
     pub producer_epoch: i16,
-    /// Greatest timestamp of the newest batch, milliseconds. Expiry does not go by it.
+    /// Greatest timestamp of the newest batch, milliseconds. Not used for expiration.
     pub last_timestamp: i64,
     batches: VecDeque<RememberedBatch>,
     seen: Seen,
 }
 
-/// When this process took in a producer's newest batch, by its own clock, milliseconds. No part of
-/// the state: two replicas that hold the same log hold the same states.
+/// Monotonic time in ms at which this process applied a producer's newest batch. Ignored in
+/// comparisons, so that replicas with the same log have equal states.
 #[derive(Debug, Clone, Copy, Default)]
 struct Seen(u64);
 
-/// The process's time when it was told last. No part of the states either.
+/// Monotonic time of the last call to `expire`. Also ignored in comparisons.
 #[derive(Debug, Clone, Copy, Default)]
 struct Clock(Option<u64>);
 
@@ -155,12 +155,12 @@ impl ProducerState {
     }
 }
 
-/// The verdict on a batch that a producer wants appended.
+/// The result of checking a batch's producer epoch and sequence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProducerCheck {
     /// It continues the producer's sequence, or has none: append it.
     Append,
-    /// It was appended before, as this batch: answer with the original offset once that is decided.
+    /// A duplicate of this batch: respond with the original offset once that is decided.
     Duplicate(RememberedBatch),
     /// It was appended before, but too long ago for its offset to be remembered.
     OldDuplicate,
@@ -221,7 +221,7 @@ impl ProducerStates {
         ids.into_iter().filter_map(|id| self.states.get(&id).map(|s| (id, s)))
     }
 
-    /// Judges a batch that has not been appended yet. `base_offset` is not looked at.
+    /// Checks the epoch and sequence of a batch before it is appended. Ignores `base_offset`.
     pub fn check(&self, batch: &ProducerBatch) -> ProducerCheck {
         if batch.producer_id < 0 {
             return ProducerCheck::Append;
@@ -265,7 +265,7 @@ impl ProducerStates {
         }
     }
 
-    /// Takes in a batch that is part of the log. Whatever it says is right: it was decided so.
+    /// Applies a batch of the log, without validating it.
     pub fn note(&mut self, batch: &ProducerBatch) {
         if batch.producer_id < 0 {
             return;
@@ -299,11 +299,10 @@ impl ProducerStates {
         assert!(state.batches.len() <= REMEMBERED_BATCH_COUNT, "only the last ones are remembered");
     }
 
-    /// Lets time pass, and forgets every producer whose newest batch was taken in `expiration_ms`
-    /// or more ago. `now_ms` is this process's own time, which begins anywhere and never jumps: a
-    /// wrong wall clock, or a strange timestamp, must not make anyone forget what was acknowledged.
-    /// What was there before the first call counts as taken in then. Whoever has a transaction open
-    /// is remembered.
+    /// Removes every producer whose newest batch was applied at least `expiration_ms` ago, unless
+    /// it has an open transaction. `now_ms` is monotonic time with an arbitrary origin, so that a
+    /// wrong wall clock or record timestamp cannot expire a producer early. The age of states that
+    /// exist before the first call starts at that call.
     pub fn expire(&mut self, now_ms: u64, expiration_ms: u64, is_open: impl Fn(i64) -> bool) {
         if self.clock.0.replace(now_ms).is_none() {
             self.states.values_mut().for_each(|state| state.seen = Seen(now_ms));
@@ -317,7 +316,7 @@ impl ProducerStates {
         }
     }
 
-    /// What these states remember of batches before `offset`.
+    /// A copy of the states with only the batches before `offset`.
     pub(crate) fn before(&self, offset: u64) -> Self {
         let states = self.states.iter().filter_map(|(id, state)| {
             let mut state = state.clone();
@@ -327,8 +326,7 @@ impl ProducerStates {
         Self { states: states.collect(), clock: Clock::default() }
     }
 
-    /// Forgets the batches before `offset`, and the producers that have no other and no later
-    /// marker.
+    /// Drops the batches before `offset`, and producers that have no later batch or marker.
     pub(crate) fn forget_before(&mut self, offset: u64, has_later_marker: impl Fn(i64) -> bool) {
         self.states.retain(|id, state| {
             state.batches.retain(|batch| batch.base_offset >= offset);
@@ -336,9 +334,8 @@ impl ProducerStates {
         });
     }
 
-    /// What a log has to know that begins at `offset`, of the batches before that these states
-    /// remember, as a snapshot file; empty if that is nothing. Where it would be more than
-    /// `max_size` bytes, it is of the producers that wrote last.
+    /// Encodes the state from batches before `offset` as a snapshot, for a log that starts there.
+    /// Empty if there is no such state. Keeps the most recent producers that fit `max_size` bytes.
     pub fn image_at(&self, offset: u64, max_size: usize) -> Vec<u8> {
         let newest = |state: &ProducerState| state.batches.back().map(|batch| batch.base_offset);
         let mut before: Vec<_> = self.before(offset).states.into_iter().collect();
@@ -352,15 +349,15 @@ impl ProducerStates {
         if states.is_empty() {
             return Vec::new();
         }
-        // Of transactions the batches from here on tell all that their readers have to know.
+        // Transaction state is omitted: the batches from `offset` on have all that readers need.
         let states = Self { states, clock: Clock::default() };
         let image = states.encode(offset, None, &Transactions::default());
-        assert!(image.len() <= max_size, "an image has a limit");
-        debug_assert_eq!(Self::image_offset(&image), Some(offset), "what is written can be read");
+        assert!(image.len() <= max_size, "image exceeds the size limit");
+        debug_assert_eq!(Self::image_offset(&image), Some(offset), "encoding must round-trip");
         image
     }
 
-    /// Where the log begins that an [image](Self::image_at) is for; `None` if it is corrupt.
+    /// The offset of an [image](Self::image_at); `None` if it is corrupt.
     pub fn image_offset(image: &[u8]) -> Option<u64> {
         Self::decode(image).map(|it| it.offset)
     }
@@ -404,7 +401,7 @@ impl ProducerStates {
         transactions.inspect(|it| it.encode(&mut out));
         let checksum = crc32fast::hash(&out);
         out.extend_from_slice(&checksum.to_le_bytes());
-        assert_eq!(out.len(), size, "a snapshot's size is known before");
+        assert_eq!(out.len(), size, "wrong snapshot size");
         out
     }
 
@@ -465,7 +462,7 @@ fn sequence_after(sequence: i32, delta: u32) -> i32 {
     i32::try_from(sum).unwrap_or(i32::MAX)
 }
 
-/// Whether `sequence` lies in the half of the number circle that ends just before `next`.
+/// Whether `sequence` precedes `next` by at most half of the wrapping sequence space.
 pub fn lies_behind(sequence: i32, next: i32) -> bool {
     const COUNT: i64 = 1 << 31;
     let distance = (i64::from(next) - i64::from(sequence)).rem_euclid(COUNT);

@@ -1,4 +1,4 @@
-//! Unit tests of producer states: the idempotence rules to the letter.
+//! Tests of the idempotence rules and of producer snapshots.
 
 use super::*;
 
@@ -103,12 +103,12 @@ fn a_marker_raises_the_epoch_without_a_sequence() {
 }
 
 #[test]
-fn expiry_goes_by_the_process_s_own_time() {
+fn expiration_uses_monotonic_time_and_not_record_timestamps() {
     let mut s = states(&[batch(1, 0, 0, 1, 0), batch(2, 0, 0, 1, 500)]);
     s.expire(1 << 40, 600, |_| false);
-    assert_eq!(s.len(), 2, "time begins with the first look");
+    assert_eq!(s.len(), 2, "ages start at the first call");
     s.expire((1 << 40) + 300, 600, |_| false);
-    // Its own timestamp is years off.
+    // The batch's timestamp is far in the past.
     s.note(&ProducerBatch { max_timestamp: i64::MIN, ..batch(2, 0, 1, 1, 501) });
     s.expire((1 << 40) + 599, 600, |_| false);
     assert_eq!(s.len(), 2);
@@ -148,7 +148,7 @@ fn a_snapshot_restores_the_states() {
 }
 
 #[test]
-fn a_corrupt_snapshot_is_refused() {
+fn a_corrupt_snapshot_is_rejected() {
     let image = states(&[batch(1, 0, 0, 1, 0), batch(2, 0, 0, 1, 1)]).encode(
         2,
         None,
@@ -163,7 +163,7 @@ fn a_corrupt_snapshot_is_refused() {
 }
 
 #[test]
-fn a_snapshot_with_a_right_checksum_and_wrong_counts_is_refused() {
+fn a_snapshot_with_a_right_checksum_and_wrong_counts_is_rejected() {
     let mut image = ProducerStates::new().encode(2, None, &Transactions::default());
     image.truncate(image.len() - 4);
     image[20..24].copy_from_slice(&u32::MAX.to_le_bytes());

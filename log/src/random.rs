@@ -10,14 +10,14 @@ impl Random {
         Random(seed)
     }
 
-    /// A generator of its own for one purpose, so that more draws for one do not change another.
+    /// An independent generator for `purpose`, so that draws for one purpose do not affect another.
     pub fn of(seed: u64, purpose: u64) -> Random {
         let mut random = Random(seed ^ purpose.wrapping_mul(0xd6e8_feb8_6659_fd93));
         random.next();
         Random(random.next())
     }
 
-    /// Any number.
+    /// A random `u64`.
     #[allow(clippy::should_implement_trait, reason = "the sequence has no end")]
     pub fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -27,7 +27,7 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// Sixteen bytes.
+    /// A random 16-byte id.
     pub fn id(&mut self) -> [u8; 16] {
         (u128::from(self.next()) << 64 | u128::from(self.next())).to_be_bytes()
     }

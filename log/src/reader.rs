@@ -10,10 +10,10 @@ use crate::log_error::{Corruption, LogError, LogResult};
 use crate::segment::{BufferedFile, Segment};
 use crate::storage::File;
 
-/// Bytes that are looked at in one piece, at least.
+/// Minimum size of the read window in bytes.
 const WINDOW_SIZE: u64 = 32 << 10;
 
-/// Whole batches in one piece.
+/// Consecutive whole batches in one buffer.
 #[derive(Debug)]
 pub(crate) struct Run {
     pub(crate) bytes: Bytes,
@@ -21,7 +21,7 @@ pub(crate) struct Run {
     pub(crate) next_offset: u64,
 }
 
-/// What comes next.
+/// The next item at a reader's position.
 #[derive(Debug)]
 pub(crate) enum Next {
     Batch(BatchHeader),
@@ -29,15 +29,15 @@ pub(crate) enum Next {
     End,
 }
 
-/// Hops from batch to batch.
+/// A cursor over the batches of one segment.
 #[derive(Debug)]
 pub(crate) struct Reader<'a> {
     segment: &'a Segment,
     file: Arc<BufferedFile>,
     /// Bytes of the segment that hold batches.
     size: u64,
-    /// From here on they may be in the file's buffer. Windows and runs end here, so that nothing
-    /// before is copied.
+    /// Position from which batches may be in the file's write buffer. Windows and runs end here, so
+    /// that earlier bytes are not copied.
     buffer_position: u64,
     /// Offset from which batches are wanted.
     from: u64,
@@ -51,7 +51,7 @@ pub(crate) struct Reader<'a> {
 impl<'a> Reader<'a> {
     /// Begins at the index entry before the batch that contains `offset`.
     pub(crate) fn at(segment: &'a Segment, offset: u64) -> LogResult<Self> {
-        assert!(segment.base() <= offset, "what is read lies in the segment");
+        assert!(segment.base() <= offset, "offset before the segment");
         let entry = segment.index.find_offset(offset);
         Self::begin(segment, offset, entry)
     }
@@ -103,15 +103,15 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Moves behind the batch that [`next`](Self::next) returned.
+    /// Moves past the batch that [`next`](Self::next) returned.
     pub(crate) fn skip(&mut self, header: &BatchHeader) {
-        assert_eq!(header.base_offset(), self.offset, "only the batch that comes next is skipped");
+        assert_eq!(header.base_offset(), self.offset, "skipping a batch that is not the next");
         self.position += header.size() as u64;
         assert!(self.position <= self.size, "a batch lies in its segment");
         self.offset = header.end_offset();
     }
 
-    /// The first batch for which `wanted` is true. The epochs were read after this reader began.
+    /// The first batch for which `wanted` is true. Fetch `epochs` after creating the reader.
     pub(crate) fn find(
         &mut self,
         epochs: &EpochHistory,
@@ -131,8 +131,8 @@ impl<'a> Reader<'a> {
 
     /// Whole, checked batches of at most `max_size` bytes together, or one of any size with
     /// `min_one`. `None` if there are none. A corrupt batch ends the run, and is an error only at
-    /// its beginning; so does [the buffer](Self::is_at_buffer). The epochs were read after this
-    /// reader began.
+    /// its beginning; the run also ends at [the buffer](Self::is_at_buffer). Fetch `epochs` after
+    /// creating the reader.
     pub(crate) fn read(
         &mut self,
         epochs: &EpochHistory,
@@ -179,13 +179,13 @@ impl<'a> Reader<'a> {
         self.position == self.buffer_position
     }
 
-    /// Where a window from the position on ends if it is to have `size` bytes.
+    /// End position of a window of up to `size` bytes from the current position.
     fn window_end(&self, size: u64) -> u64 {
         let end = self.size.min(self.position.saturating_add(size));
         if self.position < self.buffer_position { end.min(self.buffer_position) } else { end }
     }
 
-    /// Takes the window from the position on, so that a run of this size is one piece of it.
+    /// Moves the window to the current position, so that a run of `size` bytes is one slice of it.
     fn look_ahead(&mut self, size: u64) {
         let range = self.position..self.window_end(size);
         let held = self.window_position + self.window.len() as u64;
@@ -205,7 +205,7 @@ impl<'a> Reader<'a> {
             let (found, expected) = (header.base_offset(), self.offset);
             return Err(self.corrupt(Corruption::BaseOffset { found, expected }));
         }
-        // It would pass for one that nobody may read yet, and readers would wait for ever.
+        // Otherwise the batch would look undecided, and readers would wait for it forever.
         if header.end_offset() > self.segment.end() {
             let (found, expected) = (header.end_offset(), self.segment.end());
             return Err(self.corrupt(Corruption::EndOffset { found, expected }));
@@ -222,7 +222,7 @@ impl<'a> Reader<'a> {
     fn bytes(&mut self, size: usize) -> LogResult<Bytes> {
         let held = self.window_position..self.window_position + self.window.len() as u64;
         let wanted = self.position..self.position + size as u64;
-        assert!(wanted.end <= self.size, "what lies behind the batches is not read");
+        assert!(wanted.end <= self.size, "read beyond the last batch");
         if wanted.start < held.start || wanted.end > held.end {
             let range = wanted.start..self.window_end(WINDOW_SIZE).max(wanted.end);
             // The end of a window may be corrupt where its beginning is not.
@@ -234,7 +234,7 @@ impl<'a> Reader<'a> {
         Ok(self.window.slice(from..from + size))
     }
 
-    /// The checksum, and what it does not cover: the base offset was compared already.
+    /// Verifies the checksum and the leader epoch. The base offset was checked with the header.
     fn verify(&self, epochs: &EpochHistory, header: &BatchHeader, bytes: &Bytes) -> LogResult<()> {
         let intact = header.check_crc(batch::checksum(bytes)).map_err(Corruption::from);
         intact.and_then(|()| epochs.check(header)).map_err(|corruption| self.corrupt(corruption))

@@ -1,4 +1,4 @@
-//! Writing bytes again that only the page cache may hold.
+//! Rewriting bytes that may exist only in the page cache.
 //!
 //! After a failed sync, Linux keeps the pages that it could not write and marks them clean. The
 //! next process reads them, and its syncs succeed without writing them. Eviction is no remedy,
@@ -35,8 +35,8 @@ fn copy_in_place(file: &dyn File, mut range: Range<u64>, unit: u64) -> io::Resul
         buffer.resize((end - range.start) as usize, 0);
         match file.read_at(&mut buffer, range.start) {
             Ok(()) => {
-                // New pages have the file system look up their blocks again, which the failed
-                // write may have left marked as unwritten.
+                // Eviction makes the file system look up the blocks again. The failed write may
+                // have left them marked as unwritten.
                 file.evict(range.start / unit * unit..end.next_multiple_of(unit));
                 file.write_at(&[IoSlice::new(&buffer)], range.start)?;
             }
@@ -50,8 +50,8 @@ fn copy_in_place(file: &dyn File, mut range: Range<u64>, unit: u64) -> io::Resul
 }
 
 /// Runs `write_and_sync`, which changes a segment below its durability mark. If that fails or is
-/// interrupted, recovery [finishes](finish_patch) it. The file that says so is created first, and
-/// needs no sync: it matters only for as long as the page cache survives.
+/// interrupted, recovery [finishes](finish_patch) it. The marker file is created first, and needs
+/// no sync: it matters only for as long as the page cache survives.
 pub(crate) fn patch(
     storage: &dyn Storage,
     segment: &Path,

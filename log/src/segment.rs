@@ -32,18 +32,18 @@ use seal::Checked;
 /// Space is prepared in multiples of this many bytes.
 pub(crate) const PREPARE_UNIT: u64 = 4096;
 
-/// How much a background job zeroes between two chances for the writer to take over.
+/// Bytes that a background job zeroes at a time while it holds the lock against the writer.
 pub(crate) const PREPARE_CHUNK_SIZE: u64 = 128 << 10;
 
-/// Old bytes behind the end are cleared this many at a time, since each time takes a sync.
+/// Stale bytes after the end are zeroed in steps of this size, because each step needs a sync.
 const WIPE_SIZE: u64 = 256 << 10;
 
-/// Most parts of one vectored write: two per batch, below the systems' limit of 1024.
+/// Maximum batches per vectored write. Each has two parts, and `IOV_MAX` is 1024.
 const WRITE_BATCH_COUNT: usize = 500;
 
-const _: () = assert!(2 * WRITE_BATCH_COUNT < 1024, "the system takes them all at once");
+const _: () = assert!(2 * WRITE_BATCH_COUNT < 1024, "a write must fit IOV_MAX");
 
-/// Counts truncations, and keeps index files still while one is in progress.
+/// Counts truncations. A job locks it to change index files, and skips that if the count changed.
 pub(crate) type Fence = Mutex<u64>;
 
 /// A segment. Positions and sizes are bytes, ends are exclusive.
@@ -61,9 +61,9 @@ pub(crate) struct Segment {
     /// Greatest timestamp of the first batch; `i64::MIN` while there is none.
     first_timestamp: AtomicI64,
     sealed: AtomicBool,
-    /// The log holds it no longer, and its file may be gone.
+    /// The segment was removed from the log, and its file may be deleted.
     dropped: AtomicBool,
-    /// Bytes of whole batches that were found on the disk, not written since.
+    /// Bytes of whole batches that recovery found on disk, or that a truncation left.
     found_size: AtomicU64,
     /// Batches that end at or before this offset are deleted, so their records are not checked.
     pub(crate) deleted_end: AtomicU64,
@@ -73,16 +73,16 @@ pub(crate) struct Segment {
     /// Up to here the file may hold old bytes beyond `prepared_end`: zeros written over them must
     /// be durable before a batch follows.
     stale_end: AtomicU64,
-    /// What was checked of it ahead of sealing, and before which cuts of the log.
+    /// Progress of the check ahead of sealing, with the fence generation that it is valid for.
     pub(crate) checked: Mutex<Option<(u64, Box<Checked>)>>,
-    /// Written before the last sync.
+    /// Size of the segment at the last sync.
     synced_size: AtomicU64,
     /// The same for [overlapping syncs](Self::sync_through). A truncation does not lower it.
     overlapped_size: AtomicU64,
-    /// Up to here the page cache was given back to the system.
+    /// End of the range that was evicted from the page cache.
     evicted_end: AtomicU64,
-    /// A sync of the file failed. The kernel tells of that once, and whoever syncs next on another
-    /// thread would hear that all is well.
+    /// A sync of the file failed. The kernel reports that only once, so a later sync on another
+    /// thread would appear to succeed.
     sync_failed: Mutex<bool>,
 }
 
@@ -91,16 +91,15 @@ pub(crate) struct Segment {
 struct OpenFile {
     /// The file, if it must stay open: it is being written to, or pinned.
     kept: Option<Arc<BufferedFile>>,
-    /// It does so until all that was written is synced.
+    /// `kept` is set only until all writes are synced.
     until_synced: bool,
     /// Otherwise it stays open until it is idle.
     cached: CachedFile,
-    /// The one that is in use. There is never a second: it would not know what this one has
-    /// written.
+    /// The handle in use. There is only one, because another would not see its buffer and size.
     used: Option<Weak<BufferedFile>>,
 }
 
-/// A segment's file while somebody writes to it.
+/// A segment's file, opened for writing.
 #[derive(Debug)]
 pub(crate) struct Opened {
     file: Arc<BufferedFile>,
@@ -114,7 +113,7 @@ impl Opened {
     }
 }
 
-/// What is known of a segment found on disk.
+/// A segment's size, end offset and timestamps.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SegmentExtent {
     pub(crate) size: u64,
@@ -124,7 +123,7 @@ pub(crate) struct SegmentExtent {
 }
 
 impl Segment {
-    /// An empty segment in a new file. The caller makes the name durable.
+    /// Creates an empty segment file. The caller syncs the directory.
     pub(crate) fn create(
         storage: &Arc<dyn Storage>,
         dir: &Path,
@@ -136,7 +135,7 @@ impl Segment {
         Ok(segment)
     }
 
-    /// A segment whose file exists, as yet without content.
+    /// A handle for an existing file. It counts as empty until its extent is set.
     pub(crate) fn at(
         storage: &Arc<dyn Storage>,
         dir: &Path,
@@ -204,12 +203,12 @@ impl Segment {
         self.sealed.store(sealed, Ordering::Release);
     }
 
-    /// Says that the log holds it no longer.
+    /// Marks the segment as removed from the log.
     pub(crate) fn note_dropped(&self) {
         self.dropped.store(true, Ordering::Release);
     }
 
-    /// What was done too late, for a segment that is dropped, cannot fail.
+    /// Ignores the error of a job whose segment has been dropped in the meantime.
     pub(crate) fn ignore_if_dropped(&self, result: LogResult<()>) -> LogResult<()> {
         if self.dropped.load(Ordering::Acquire) { Ok(()) } else { result }
     }
@@ -233,12 +232,12 @@ impl Segment {
         Ok(self.buffered_file()?)
     }
 
-    /// The same for a reader that avoids copies.
+    /// Like `file`, with access to the buffer, for a reader that avoids copies.
     pub(crate) fn buffered_file(&self) -> io::Result<Arc<BufferedFile>> {
         Ok(self.open(Access::ReadOnly)?.file)
     }
 
-    /// The file if it stays open. No other has buffered batches.
+    /// The file if it is kept open. Only such a file can have buffered batches.
     pub(crate) fn kept_file(&self) -> Option<Arc<BufferedFile>> {
         lock(&self.file).kept.clone()
     }
@@ -265,41 +264,41 @@ impl Segment {
         Ok(Opened { file, stays: open.kept.is_some() })
     }
 
-    /// Ends writing to the file. Only who wrote is sure to hear from a sync that what was written
-    /// is lost: so a file that does not stay open until the next one is synced now.
+    /// Finishes writing. Only a descriptor that was open during a write reliably reports its loss,
+    /// so a file that will not stay open until the next sync is synced now.
     ///
     /// # Errors
-    /// The sync failed, which is final.
+    /// The sync failed, which is fatal.
     pub(crate) fn leave(&self, opened: &Opened) -> io::Result<()> {
         if opened.stays { Ok(()) } else { self.sync_file(&*opened.file) }
     }
 
-    /// Has whoever reads the segment from now on keep to the files that it has, though others may
-    /// take over their names.
+    /// Keeps the current data and index files open, so that readers still use them after their
+    /// paths are replaced.
     pub(crate) fn pin(&self) -> io::Result<()> {
         let file = self.buffered_file()?;
         lock(&self.file).kept = Some(file);
         self.index.pin()
     }
 
-    /// Takes over a file that this process has written and synced.
+    /// Initializes a sealed segment from a file that this process has written and synced.
     pub(crate) fn adopt(&self, extent: SegmentExtent) {
-        assert_eq!(self.size(), 0, "only a new segment takes over a file");
+        assert_eq!(self.size(), 0, "the segment is not empty");
         self.set_extent(extent, extent.size);
         self.found_size.store(0, Ordering::Release);
         self.synced_size.store(extent.size, Ordering::Relaxed);
         self.set_sealed(true);
     }
 
-    /// Closes the file until somebody needs it. Everything in it is synced.
+    /// Closes the file until its next use. It must be fully synced.
     pub(crate) fn close(&self) {
         let synced_size = self.synced_size().max(self.found_size());
-        assert!(self.size() <= synced_size, "nobody hears of a failure once a file is closed");
+        assert!(self.size() <= synced_size, "closing a file with unsynced writes");
         let mut open = lock(&self.file);
         (open.kept, open.cached) = (None, CachedFile::default());
     }
 
-    /// The same once it is idle, or now if descriptors are scarce.
+    /// Closes the file once it is idle, or now if descriptors are scarce.
     pub(crate) fn close_when_idle(&self) {
         let mut open = lock(&self.file);
         if let Some(file) = open.kept.take() {
@@ -313,11 +312,11 @@ impl Segment {
         open.until_synced && open.kept.is_some()
     }
 
-    /// Takes over what recovery or truncation found out. Bytes behind `extent.size` count as
-    /// unprepared up to `file_size`, whatever they are.
+    /// Sets the extent after recovery or truncation. Bytes from `extent.size` to `file_size` count
+    /// as unprepared, regardless of their content.
     pub(crate) fn set_extent(&self, extent: SegmentExtent, file_size: u64) {
-        assert!(extent.end >= self.base, "a segment does not end before it begins");
-        assert!(!self.is_sealed(), "a sealed segment stays as it is");
+        assert!(extent.end >= self.base, "segment end before its base");
+        assert!(!self.is_sealed(), "changing a sealed segment");
         let _preparing = lock(&self.preparing);
         self.max_timestamp.store(extent.max_timestamp, Ordering::Release);
         self.first_timestamp.store(extent.first_timestamp.unwrap_or(i64::MIN), Ordering::Release);
@@ -328,13 +327,13 @@ impl Segment {
         self.end.store(extent.end, Ordering::Release);
     }
 
-    /// Opens the file to be written to, and makes sure that `[size, size + needed)` and one batch
-    /// header more are zeros, or lie beyond everything that the file held before. Returns whether
-    /// the space was not prepared in time, too.
+    /// Opens the file for writing, and ensures that `[size, size + needed)` plus one batch header
+    /// is zeroed or beyond the file's old content. Also returns true if the space had not been
+    /// prepared in advance.
     ///
-    /// The header more keeps an old batch that may follow from continuing the new one.
+    /// The extra header prevents recovery from reading a stale batch as the new one's successor.
     pub(crate) fn reserve(&self, needed: u64) -> io::Result<(Opened, bool)> {
-        assert!(!self.is_sealed(), "a sealed segment takes no batch");
+        assert!(!self.is_sealed(), "append to a sealed segment");
         let opened = self.open(Access::ReadWrite)?;
         let target = self.size() + needed + HEADER_SIZE as u64;
         if self.prepared_end() >= target {
@@ -345,7 +344,7 @@ impl Segment {
         if from >= target {
             return Ok((opened, false));
         }
-        // Where nothing is stale, zeros would only have the device write everything twice.
+        // Without stale bytes, zeroing would only make the device write everything twice.
         let stale_end = self.stale_end.load(Ordering::Acquire);
         if from < stale_end {
             let target = target.max(stale_end.min(from + WIPE_SIZE)).next_multiple_of(PREPARE_UNIT);
@@ -356,9 +355,9 @@ impl Segment {
         Ok((opened, true))
     }
 
-    /// Prepares space up to `target` in chunks; the writer may overtake between two of them. Where
-    /// the file may hold old bytes, a chunk is durable before it counts. Elsewhere the next sync of
-    /// what is written takes it along. Run by a background job.
+    /// Zero-fills up to `target` in a background job. The writer may run between chunks. A chunk
+    /// that overwrites stale bytes is synced before it counts as prepared; the others become
+    /// durable with the next sync.
     pub(crate) fn prepare(&self, target: u64) -> io::Result<()> {
         assert!(target.is_multiple_of(PREPARE_UNIT), "space is prepared in whole units");
         if self.is_sealed() {
@@ -372,7 +371,7 @@ impl Segment {
                 if from >= target || self.is_sealed() {
                     return self.leave(&opened);
                 }
-                assert!(from >= self.size(), "no batch is overwritten with zeros");
+                assert!(from >= self.size(), "zeroing would overwrite a batch");
                 let chunk = from..target.min(from + PREPARE_CHUNK_SIZE);
                 opened.file.zero(chunk.clone())?;
                 if chunk.start >= self.stale_end.load(Ordering::Acquire) {
@@ -387,15 +386,15 @@ impl Segment {
             };
             self.sync_file(&*opened.file)?;
             let _preparing = lock(&self.preparing);
-            // A truncation may have set the end back meanwhile: then this chunk counts no more.
+            // Discard this chunk if a truncation has lowered the prepared end in the meantime.
             if self.prepared_end() >= chunk.start {
                 self.prepared_end.fetch_max(chunk.end, Ordering::AcqRel);
             }
         }
     }
 
-    /// Writes batches behind the last one, in the space that was [reserved](Self::reserve). Nothing
-    /// counts before [`publish`](Self::publish). Of the first batch's records, `ahead` bytes are
+    /// Writes batches after the last one, in the space that was [reserved](Self::reserve). They are
+    /// invisible until [`publish`](Self::publish). Of the first batch's records, `ahead` bytes are
     /// [there already](Self::write_ahead).
     pub(crate) fn write(
         &self,
@@ -405,18 +404,18 @@ impl Segment {
     ) -> io::Result<()> {
         let mut position = self.size();
         let end = position + batches.iter().map(|batch| batch.size() as u64).sum::<u64>();
-        // The background must not prepare what is being written.
+        // Prevent a background job from zeroing the range that is being written.
         let _preparing = (end > self.prepared_end()).then(|| lock(&self.preparing));
         let (prepared_end, stale_end) =
             (self.prepared_end(), self.stale_end.load(Ordering::Acquire));
         let is_prepared = end + HEADER_SIZE as u64 <= prepared_end;
-        assert!(is_prepared || stale_end <= prepared_end, "no old batch can continue a new one");
+        assert!(is_prepared || stale_end <= prepared_end, "stale bytes may follow the new batch");
         if ahead > 0
             && let Some((first, rest)) = batches.split_first()
         {
             let [header, body] = first.parts();
             let from = position + (HEADER_SIZE + ahead) as u64;
-            assert!(from <= self.prepared_end(), "no zeros came over what was written ahead");
+            assert!(from <= self.prepared_end(), "staged bytes may have been zeroed");
             opened.file.write_at(&[IoSlice::new(&body[ahead..])], from)?;
             opened.file.write_at(&[header], position)?;
             position += first.size() as u64;
@@ -427,21 +426,21 @@ impl Segment {
             opened.file.write_at(&parts, position)?;
             position += some.iter().map(|b| b.size() as u64).sum::<u64>();
         }
-        assert_eq!(position, end, "every batch has its place");
+        assert_eq!(position, end, "the write ended at the wrong position");
         self.prepared_end.fetch_max(end, Ordering::AcqRel);
         Ok(())
     }
 
-    /// As [`write`](Self::write), but only [buffers](BufferedFile) the batches. Their space is
+    /// Like [`write`](Self::write), but only [buffers](BufferedFile) the batches. Their space is
     /// allocated now, up to a multiple of `step`, so that neither the buffer's write nor a replay
     /// of the WAL can find the disk full.
     pub(crate) fn buffer(&self, opened: &Opened, batches: &[Batch], step: u64) -> io::Result<()> {
-        assert!(opened.can_buffer(), "a buffer lasts until it is written");
+        assert!(opened.can_buffer(), "this file cannot buffer batches");
         let size = batches.iter().map(|batch| batch.size() as u64).sum::<u64>();
         let needed_end = self.size() + size + HEADER_SIZE as u64;
         if needed_end > self.prepared_end() {
             match self.allocate(opened, needed_end.next_multiple_of(step)) {
-                // The last free space may be needed to delete a topic.
+                // Allocate the minimum, because this append may be needed to delete a topic.
                 Err(error) if is_resource_exhausted(&error) => {
                     self.allocate(opened, needed_end.next_multiple_of(PREPARE_UNIT))
                 }
@@ -457,25 +456,25 @@ impl Segment {
         let from = self.prepared_end();
         if from < end {
             let stale_end = self.stale_end.load(Ordering::Acquire);
-            assert!(stale_end <= from, "no old batch can continue a new one");
+            assert!(stale_end <= from, "stale bytes may follow the new batch");
             opened.file.allocate(from..end)?;
             self.prepared_end.store(end, Ordering::Release);
         }
         Ok(())
     }
 
-    /// Writes a piece of the next batch's records, `at` bytes behind their beginning.
+    /// Writes a piece of the next batch's records, at byte `at` of its body.
     pub(crate) fn write_ahead(&self, opened: &Opened, piece: &[u8], at: u64) -> io::Result<()> {
         let _preparing = lock(&self.preparing);
         let from = self.size() + HEADER_SIZE as u64 + at;
         let end = from + piece.len() as u64;
-        // Counts as old bytes until the batch is there.
+        // The piece counts as stale bytes until the batch is appended.
         self.stale_end.fetch_max(end, Ordering::AcqRel);
         self.prepared_end.fetch_max(end, Ordering::AcqRel);
         opened.file.write_at(&[IoSlice::new(piece)], from)
     }
 
-    /// What was written ahead is worth nothing any more.
+    /// Discards the staged bytes by marking their space as unprepared.
     pub(crate) fn forget_ahead(&self) {
         let _preparing = lock(&self.preparing);
         self.prepared_end.store(self.size(), Ordering::Release);
@@ -500,7 +499,7 @@ impl Segment {
             size += batch.size() as u64;
             self.end.store(header.end_offset(), Ordering::Release);
         }
-        assert!(size <= self.prepared_end(), "what is published was written");
+        assert!(size <= self.prepared_end(), "publishing unwritten batches");
         self.size.store(size, Ordering::Release);
     }
 
@@ -518,9 +517,9 @@ impl Segment {
         self.wipe_in(&self.open(Access::ReadWrite)?, range)
     }
 
-    /// The same in a file that is open already.
+    /// Like `wipe`, for a file that is already open.
     pub(crate) fn wipe_in(&self, opened: &Opened, range: Range<u64>) -> io::Result<()> {
-        assert!(range.start >= self.size(), "no batch is wiped that readers may see");
+        assert!(range.start >= self.size(), "zeroing a visible batch");
         let range = range.start..range.end.min(opened.file.size());
         if !range.is_empty() && !is_planted(PlantedBug::CutNotZeroed) {
             // Recovery takes zeros for a clean end, even if only the page cache has them. So the
@@ -539,32 +538,32 @@ impl Segment {
         self.synced_size.load(Ordering::Relaxed)
     }
 
-    /// Whether the bytes from a position on were written since the last sync, and so lately.
+    /// Whether the bytes from `position` on were written after the last sync, and so are cached.
     pub(crate) fn is_unsynced(&self, position: u64) -> bool {
         let overlapped_size = self.overlapped_size.load(Ordering::Relaxed);
         position >= self.synced_size().max(self.found_size()).max(overlapped_size)
     }
 
-    /// Up to where [`Segment::evict`] reached.
+    /// End of the range that [`Segment::evict`] has evicted.
     pub(crate) fn evicted_end(&self) -> u64 {
         self.evicted_end.load(Ordering::Relaxed)
     }
 
-    /// Gives the page cache of what lies before `end` back to the system.
+    /// Evicts the bytes before `end` from the page cache.
     pub(crate) fn evict(&self, end: u64) -> io::Result<()> {
-        assert!(end >= self.evicted_end(), "the page cache is given back from front to back");
+        assert!(end >= self.evicted_end(), "the evicted end decreased");
         self.file()?.evict(self.evicted_end()..end);
         self.evicted_end.store(end, Ordering::Relaxed);
         Ok(())
     }
 
-    /// Syncs the file. One failure is a failure for everybody and for good.
+    /// Syncs the file. After a fatal error, every later sync fails too.
     pub(crate) fn sync(&self) -> io::Result<()> {
         self.sync_file(&*self.open(Access::ReadWrite)?.file)
     }
 
-    /// The same through another descriptor, without waiting for a sync that is in progress. It
-    /// leaves the synced size as it is, since the segment may be truncated meanwhile.
+    /// Syncs through another descriptor, without waiting for a sync that is in progress. It leaves
+    /// the synced size as it is, since the segment may be truncated meanwhile.
     pub(crate) fn sync_through(&self, descriptor: &dyn File) -> io::Result<()> {
         self.overlapped_size.fetch_max(self.size(), Ordering::Relaxed);
         self.kept_file().map_or(Ok(()), |file| file.flush())?;

@@ -1,4 +1,4 @@
-//! The producer snapshots of a log: which there are, writing new ones, dropping old ones.
+//! Management of a log's producer snapshot files.
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use crate::producers::{ProducerSnapshot, ProducerStates};
 use crate::storage::{Storage, read_file, remove_if_there, replace_file, temporary_path};
 use crate::transactions::Transactions;
 
-/// Ending of a snapshot file.
+/// Suffix of a snapshot file.
 pub(crate) const SNAPSHOT_SUFFIX: &str = ".snapshot";
 
 /// How many snapshots are kept beside the oldest, so that a truncation need not walk from the log's
@@ -28,7 +28,7 @@ pub(crate) struct Snapshots {
     storage: Arc<dyn Storage>,
     dir: PathBuf,
     held: Mutex<Held>,
-    /// Counts truncations: a snapshot encoded before one is void.
+    /// Number of truncations. A snapshot encoded before a truncation is discarded.
     generation: AtomicU64,
 }
 
@@ -53,7 +53,7 @@ impl Held {
 }
 
 impl Snapshots {
-    /// The directory holds snapshots at these offsets.
+    /// Creates the handle for a directory that has snapshots at `offsets`.
     pub(crate) fn new(storage: &Arc<dyn Storage>, dir: &Path, mut offsets: Vec<u64>) -> Self {
         offsets.sort_unstable();
         let held = Mutex::new(Held { offsets });
@@ -72,8 +72,8 @@ impl Snapshots {
         NewSnapshot { generation, offset, image: states.encode(offset, leader_epoch, transactions) }
     }
 
-    /// Writes a snapshot file and drops the oldest ones. Nothing is synced: it is a hint, whole or
-    /// found to be corrupt.
+    /// Writes a snapshot file and deletes old ones. It is not synced: a snapshot is only a hint,
+    /// and its checksum detects a partial write.
     pub(crate) fn install(&self, new: &NewSnapshot) -> io::Result<()> {
         let mut held = lock_for_sync(&self.held);
         if self.generation.load(Ordering::Acquire) != new.generation
@@ -91,7 +91,7 @@ impl Snapshots {
         self.storage.rename(&temporary, &path)?;
         held.offsets.push(new.offset);
         held.offsets.sort_unstable();
-        // The oldest may be the one that the log begins with.
+        // Keep the oldest: it may have the producer state from before the first segment.
         while held.offsets.len() > KEPT_COUNT + 1 {
             let old = held.offsets.remove(1);
             remove_if_there(&*self.storage, &self.path(old))?;
@@ -100,14 +100,14 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Makes the snapshot durable that a log begins with whose first batch is at `offset`: no batch
-    /// tells of these producers any more.
+    /// Durably writes the snapshot for a log whose first batch is at `offset`. This state cannot be
+    /// rebuilt from the remaining batches.
     pub(crate) fn inherit(&self, offset: u64, image: &[u8]) -> io::Result<()> {
         if image.is_empty() {
             return Ok(());
         }
         let is_of = |image| ProducerStates::image_offset(image) == Some(offset);
-        debug_assert!(is_of(image), "an image belongs to one offset");
+        debug_assert!(is_of(image), "the image is for another offset");
         let mut held = lock_for_sync(&self.held);
         replace_file(&*self.storage, &self.path(offset), image)?;
         if let Err(at) = held.offsets.binary_search(&offset) {
@@ -125,7 +125,7 @@ impl Snapshots {
         before.try_for_each(|at| remove_if_there(&*self.storage, &self.path(at)))
     }
 
-    /// As [`Snapshots::trim`], of a log that begins again: one that is being written is void.
+    /// Like [`Snapshots::trim`], for a log restart. Also cancels a pending snapshot.
     pub(crate) fn restart(&self, offset: u64) -> io::Result<()> {
         self.generation.fetch_add(1, Ordering::AcqRel);
         self.trim(offset)
@@ -134,7 +134,7 @@ impl Snapshots {
     /// The newest intact snapshot at or before `end`.
     ///
     /// # Errors
-    /// Resource exhaustion: what cannot be read for now is not corrupt.
+    /// Resource exhaustion, which must not be mistaken for a corrupt snapshot.
     pub(crate) fn newest(&self, end: u64) -> io::Result<Option<ProducerSnapshot>> {
         let offsets = lock_for_sync(&self.held).offsets.clone();
         for offset in offsets.into_iter().rev().filter(|o| *o <= end) {

@@ -1,4 +1,4 @@
-//! Where a log starts, when that is not simply the first segment's base offset.
+//! The persisted log start offset, which may differ from the first segment's base offset.
 //!
 //! # File `log-start`
 //!
@@ -42,7 +42,7 @@ impl StartFile {
     /// Reads the file.
     ///
     /// # Errors
-    /// [`LogError::StartUnknown`] if both copies are corrupt, and what the storage reports.
+    /// [`LogError::StartUnknown`] if both copies are corrupt, and any other IO error.
     pub(crate) fn open(storage: &Arc<dyn Storage>, dir: &Path) -> LogResult<Self> {
         let path = join(dir, NAME);
         let start = match storage.exists(&path).map_err(LogError::io(&path))? {
@@ -68,7 +68,7 @@ impl StartFile {
         self.durable.load(Ordering::Acquire)
     }
 
-    /// Makes `start` durable unless a later one is.
+    /// Persists `start` if it is greater than the stored value.
     pub(crate) fn raise(&self, start: u64) -> LogResult<()> {
         let _writing = lock_for_sync(&self.writing);
         if start > self.get() {
@@ -85,7 +85,7 @@ impl StartFile {
 
 fn encode(start: u64) -> Vec<u8> {
     let image = encode_twice(&[&start.to_le_bytes()[..], &(!start as u32).to_le_bytes()].concat());
-    debug_assert_eq!(decode(&image), Some(start), "what is written can be read");
+    debug_assert_eq!(decode(&image), Some(start), "encoding must round-trip");
     image
 }
 
@@ -114,7 +114,7 @@ mod tests {
         both[1] ^= 1;
         both[SECOND_AT + 1] ^= 1;
         assert_eq!(decode(&both), None);
-        assert_eq!(decode(&[0; 600]), None, "zeros are no start");
+        assert_eq!(decode(&[0; 600]), None, "an all-zero file is invalid");
         assert_eq!(decode(&[]), None);
     }
 }

@@ -1,22 +1,23 @@
-//! The seam between everything durable and the device below it.
+//! The file system interface that all durable state is written through.
 //!
 //! [`Storage`] names files and directories, [`File`] is one open file. Two implementations exist:
 //! [`OsStorage`](crate::os::OsStorage) on a real file system, and the simulated disk
 //! [`MemoryStorage`](crate::memory::MemoryStorage), which loses, tears and corrupts what a real
 //! disk may lose, tear and corrupt, from a seed.
 //!
-//! The seam is narrow on purpose: it has exactly the operations that a log needs, and each one says
-//! what survives a power loss. Nothing is durable before the sync that names it returned `Ok`:
-//! bytes need [`File::sync`], names need [`Storage::sync_dir`] on the directory that holds them.
+//! The interface is narrow on purpose: it has exactly the operations that a log needs, and each one
+//! says what survives a power loss. Nothing is durable before the corresponding sync has returned
+//! `Ok`: bytes need [`File::sync`], directory entries need [`Storage::sync_dir`] on the directory
+//! that holds them.
 //!
 //! # Failures
 //!
 //! * [Resource exhaustion](crate::error::is_resource_exhausted), such as a full disk, is an
-//!   ordinary error: the file is as long as before, and the caller may go on with everything that
-//!   needs no more of it. No failed sync is reported as one.
-//! * Any other failed write and every failed sync is final. The kernel reports such a failure once
+//!   ordinary error: the file's length is unchanged, and operations that do not need the resource
+//!   still work. No failed sync is reported as one.
+//! * Any other failed write and every failed sync is fatal. The kernel reports such a failure once
 //!   and forgets it, so a retry that "succeeds" proves nothing. The caller stops using the file,
-//!   and ends the process. Reads may go on to return bytes that the device lacks.
+//!   and ends the process. Reads may still return bytes that the device lacks.
 
 use std::fmt;
 use std::io::{self, IoSlice, Read as _};
@@ -28,19 +29,19 @@ use bytes::Bytes;
 
 use crate::error::LockError;
 
-/// The most zeros that are written at a time.
+/// Source buffer for zero-filling. Its length limits the size of one write.
 pub(crate) static ZEROS: [u8; 256 << 10] = [0; _];
 
 /// How a file is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// Reads only; every write is refused. For tools that look at a running broker's files.
+    /// Reads only; every write is rejected. For tools that look at a running broker's files.
     ReadOnly,
     /// Reads and writes.
     ReadWrite,
 }
 
-/// Until when a file is to stay open.
+/// How long a file should stay open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stay {
     /// As long as it may be read.
@@ -60,19 +61,19 @@ pub enum EntryKind {
     File,
     /// A directory.
     Directory,
-    /// Anything else: links, sockets, devices. Nothing of ours.
+    /// Anything else, such as a symlink, socket or device. The broker creates none of these.
     Other,
 }
 
-/// One name in a directory.
+/// A directory entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// The last component of the path. Bytes that are not UTF-8 are replaced, so a foreign name
     /// never equals one of ours.
     pub name: String,
-    /// What the name stands for.
+    /// The entry's type.
     pub kind: EntryKind,
-    /// Length in bytes of a file; 0 for everything else.
+    /// Length in bytes of a file; 0 foreverything else.
     pub size: u64,
 }
 
@@ -87,70 +88,70 @@ pub trait Storage: fmt::Debug + Send + Sync {
     /// Creates an empty file for reading and writing.
     ///
     /// # Errors
-    /// `AlreadyExists` when the name is taken, and whatever the file system reports.
+    /// `AlreadyExists` when the name is taken, and any other IO error.
     fn create_file(&self, path: &Path) -> io::Result<Arc<dyn File>>;
 
     /// Opens an existing file.
     ///
     /// # Errors
-    /// `NotFound` when there is none, and whatever the file system reports.
+    /// `NotFound` when there is none, and any other IO error.
     fn open_file(&self, path: &Path, access: Access) -> io::Result<Arc<dyn File>>;
 
     /// Creates an empty directory; its parent must exist.
     ///
     /// # Errors
-    /// `AlreadyExists` when the name is taken, and whatever the file system reports.
+    /// `AlreadyExists` when the name is taken, and any other IO error.
     fn create_dir(&self, path: &Path) -> io::Result<()>;
 
     /// Gives an entry a new name *in the same directory*, atomically. A file replaces a file of the
     /// new name; a directory replaces nothing.
     ///
     /// # Errors
-    /// `InvalidInput` when the two parents differ, `NotFound`, `AlreadyExists`, and whatever the
-    /// file system reports.
+    /// `InvalidInput` when the two parents differ, `NotFound`, `AlreadyExists`, and any other IO
+    /// error.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
-    /// Removes a file's name. Open handles and mapped ranges stay valid.
+    /// Unlinks a file. Open handles and mapped ranges stay valid.
     ///
     /// # Errors
-    /// `NotFound`, and whatever the file system reports.
+    /// `NotFound`, and any other IO error.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
 
     /// Removes an empty directory.
     ///
     /// # Errors
-    /// `NotFound`, `DirectoryNotEmpty`, and whatever the file system reports.
+    /// `NotFound`, `DirectoryNotEmpty`, and any other IO error.
     fn remove_dir(&self, path: &Path) -> io::Result<()>;
 
     /// The entries of a directory, ordered by name.
     ///
     /// # Errors
-    /// `NotFound`, and whatever the file system reports.
+    /// `NotFound`, and any other IO error.
     fn list(&self, path: &Path) -> io::Result<Vec<Entry>>;
 
-    /// Whether the path names anything.
+    /// Whether the path exists.
     ///
     /// # Errors
-    /// Whatever the file system reports, except that the name is missing.
+    /// Any IO error other than `NotFound`.
     fn exists(&self, path: &Path) -> io::Result<bool>;
 
     /// Makes all earlier creations, renames and removals in this directory durable.
     ///
     /// # Errors
-    /// Final, as every failed sync.
+    /// Any error of the sync is fatal.
     fn sync_dir(&self, path: &Path) -> io::Result<()>;
 
-    /// Takes the exclusive lock on a file, created when missing, without waiting. The system gives
-    /// the lock back when the process ends, however it ends.
+    /// Takes the exclusive lock on a file, created when missing, without waiting. The system
+    /// releases the lock when the process ends, however it ends.
     ///
     /// # Errors
     /// [`LockError::Held`] when another holder has it, with its process id where that is known.
     fn lock(&self, path: &Path) -> Result<Box<dyn Lock>, LockError>;
 
-    /// When a file was last written, in ms since 1970; `None` where the device does not tell.
+    /// When a file was last written, in ms since 1970; `None` if the storage does not track it.
     ///
     /// # Errors
-    /// `NotFound`, and whatever the file system reports.
+    /// `NotFound`, and any other IO error.
     fn modified_ms(&self, _path: &Path) -> io::Result<Option<i64>> {
         Ok(None)
     }
@@ -158,7 +159,7 @@ pub trait Storage: fmt::Debug + Send + Sync {
     /// Bytes that an unprivileged writer may still allocate on the device that holds `path`.
     ///
     /// # Errors
-    /// Whatever the file system reports.
+    /// Any IO error.
     fn free_size(&self, path: &Path) -> io::Result<u64>;
 }
 
@@ -167,8 +168,8 @@ pub trait Storage: fmt::Debug + Send + Sync {
 /// A file has one owner that writes; anyone may read at the same time. Its length never shrinks,
 /// so a range that was readable once stays readable for as long as somebody holds it.
 pub trait File: fmt::Debug + Send + Sync {
-    /// Says that the file is to stay open, which is refused where few more can be. Then it is to be
-    /// closed soon; reads of it are copies.
+    /// Requests to keep the file open. Returns false if descriptors are scarce; the caller should
+    /// then close it soon, and reads copy instead of mapping it.
     fn keep(&self, stay: Stay) -> bool {
         let _ = stay;
         true
@@ -196,10 +197,10 @@ pub trait File: fmt::Debug + Send + Sync {
     ///
     /// # Errors
     /// A full disk leaves the length as it was; the bytes of the range are then unspecified and the
-    /// owner writes or zeros them before they are read. All other errors are final.
+    /// owner writes or zeros them before they are read. All other errors are fatal.
     fn write_at(&self, parts: &[IoSlice<'_>], position: u64) -> io::Result<()>;
 
-    /// As [`File::write_at`], for bytes that are synced at once and not read back. If their
+    /// Like [`File::write_at`], for bytes that are synced at once and not read back. If their
     /// address, size and position are multiples of 4 KiB, they may bypass the page cache.
     ///
     /// # Errors
@@ -208,9 +209,8 @@ pub trait File: fmt::Debug + Send + Sync {
         self.write_at(&[IoSlice::new(bytes)], position)
     }
 
-    /// Overwrites the range with zeros, really written, and extends the file when the range passes
-    /// its end. Used to prepare space ahead of need, and to wipe what a truncation cut. Not durable
-    /// before [`File::sync`].
+    /// Writes actual zeros (not a hole) over the range, extending the file if necessary. Used to
+    /// preallocate space and to erase truncated bytes. Not durable before [`File::sync`].
     ///
     /// # Errors
     /// As [`File::write_at`]; on a full disk the space taken beyond the old end is given back.
@@ -228,21 +228,21 @@ pub trait File: fmt::Debug + Send + Sync {
     /// Makes every write that returned before this call durable, with the length (`fdatasync`).
     ///
     /// # Errors
-    /// Final, and never to be retried: see the module's page.
+    /// Any error is fatal and must not be retried; see the module documentation.
     fn sync(&self) -> io::Result<()>;
 
     /// The bytes of the range, without a copy where the storage can map files. The caller reads
-    /// only ranges that were completely written: whoever holds the result sees later overwrites of
-    /// the range. A page that is not in memory blocks the reading thread, and one that the device
-    /// cannot read ends the process, unless [`File::load`] was told of that before; so ask
-    /// [`File::is_resident`] first and load what is not, or use [`File::read_at`].
+    /// only ranges that were completely written: the result reflects later overwrites of the range.
+    /// A page that is not in memory blocks the reading thread, and one that the device cannot read
+    /// ends the process, unless [`File::load`] has already failed on it. So check
+    /// [`File::is_resident`] first and load the range if necessary, or use [`File::read_at`].
     ///
     /// # Errors
     /// `UnexpectedEof` when the range passes the file's length, and device errors.
     fn read(&self, range: Range<u64>) -> io::Result<Bytes>;
 
     /// Copies bytes at `position` into the whole of `buffer`; a sector that cannot be read is an
-    /// error, never a signal. What recovery and scrubbing use.
+    /// error, never a signal. Used by recovery and scrubbing.
     ///
     /// # Errors
     /// `UnexpectedEof` when the range passes the file's length, and device errors.
@@ -251,8 +251,8 @@ pub trait File: fmt::Debug + Send + Sync {
     /// Whether reading the range would most likely not wait for the device. A hint.
     fn is_resident(&self, range: Range<u64>) -> bool;
 
-    /// Brings the range into memory, and waits for the device. Once that has failed, reads of the
-    /// file are copies, and errors where they would touch what cannot be read.
+    /// Loads the range into the page cache, blocking on the device. After a failure, reads of the
+    /// file copy instead of mapping it, and return errors for unreadable ranges.
     ///
     /// # Errors
     /// `UnexpectedEof` when the range passes the file's length, and device errors.
@@ -271,9 +271,8 @@ pub trait File: fmt::Debug + Send + Sync {
     /// and large folios that reach beyond the range.
     fn evict(&self, range: Range<u64>);
 
-    /// Gives the space of a range that holds only zeros back to the device; length and content
-    /// stay. For the unused rest of a sealed segment. Later writes there may find the disk full. A
-    /// hint.
+    /// Deallocates a range that contains only zeros, keeping the length and content. For the unused
+    /// rest of a sealed segment. Later writes there may find the disk full. A hint.
     fn release(&self, range: Range<u64>);
 }
 
@@ -281,7 +280,7 @@ pub trait File: fmt::Debug + Send + Sync {
 /// temporary file beside it, sync, rename, sync of the directory.
 ///
 /// # Errors
-/// Whatever the storage reports. After a failed sync the caller must not try again.
+/// Any IO error. After a failed sync the caller must not try again.
 pub fn replace_file(storage: &dyn Storage, path: &Path, content: &[u8]) -> io::Result<()> {
     let dir = path.parent().ok_or_else(|| invalid("a file needs a parent directory"))?;
     let temporary = temporary_path(path)?;
@@ -299,7 +298,7 @@ pub fn replace_file(storage: &dyn Storage, path: &Path, content: &[u8]) -> io::R
 /// Reads a whole small file.
 ///
 /// # Errors
-/// `FileTooLarge` when it is longer than `max_size` bytes, and whatever the storage reports.
+/// `FileTooLarge` when it is longer than `max_size` bytes, and any other IO error.
 pub fn read_file(storage: &dyn Storage, path: &Path, max_size: u64) -> io::Result<Vec<u8>> {
     let file = storage.open_file(path, Access::ReadOnly)?;
     let size = file.size();
@@ -314,7 +313,7 @@ pub fn read_file(storage: &dyn Storage, path: &Path, max_size: u64) -> io::Resul
     Ok(content)
 }
 
-/// Removes a file's name, if there is one.
+/// Removes a file if it exists.
 pub(crate) fn remove_if_there(storage: &dyn Storage, path: &Path) -> io::Result<()> {
     match storage.remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -326,7 +325,7 @@ pub(crate) fn remove_if_there(storage: &dyn Storage, path: &Path) -> io::Result<
 /// midway leaves some of it.
 ///
 /// # Errors
-/// Whatever the storage reports; what was removed by then stays removed.
+/// Any IO error; what was removed by then stays removed.
 pub fn remove_tree(storage: &dyn Storage, path: &Path) -> io::Result<()> {
     for entry in storage.list(path)? {
         let inner = path.join(&entry.name);
@@ -338,8 +337,8 @@ pub fn remove_tree(storage: &dyn Storage, path: &Path) -> io::Result<()> {
     storage.remove_dir(path)
 }
 
-/// The name under which a file is prepared before it is renamed to `path`. Left over by a crash, it
-/// is worthless and may be removed.
+/// The temporary path at which a file is written before it is renamed to `path`. A file that a
+/// crash leaves there can be deleted.
 pub(crate) fn temporary_path(path: &Path) -> io::Result<std::path::PathBuf> {
     let mut name = path.file_name().ok_or_else(|| invalid("a path without a name"))?.to_owned();
     name.push(".tmp");
@@ -350,7 +349,7 @@ pub(crate) fn invalid(error: impl Into<Box<dyn std::error::Error + Send + Sync>>
     io::Error::new(io::ErrorKind::InvalidInput, error)
 }
 
-/// Both names of a rename lie in one directory, so that one directory sync makes it durable.
+/// Checks that both paths of a rename are in one directory, so that one sync makes it durable.
 pub(crate) fn check_same_dir(from: &Path, to: &Path) -> io::Result<()> {
     if from.parent() == to.parent() && from.file_name().is_some() && to.file_name().is_some() {
         return Ok(());
@@ -387,7 +386,7 @@ impl io::Read for RangeReader<'_> {
 /// Position of the first byte in `range` that is not zero, if any.
 ///
 /// # Errors
-/// Whatever the file reports.
+/// Any IO error.
 pub fn find_nonzero(file: &dyn File, range: Range<u64>) -> io::Result<Option<u64>> {
     let mut reader = RangeReader::new(file, range);
     let mut buffer = vec![0; 64 * 1024];

@@ -1,4 +1,4 @@
-//! Threads that do what must not block an event loop: syncs, and preparing space ahead.
+//! The thread pool for blocking storage jobs, such as syncs and preallocation.
 //!
 //! A log hands out only a few jobs at a time, which bounds the queues here. Syncs go first;
 //! background work never takes the last free thread when there is more than one, since zeroing a
@@ -12,12 +12,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle, Thread};
 use std::time::{Duration, Instant};
 
-/// The work of a job panicked: a bug. What it was doing is unfinished, as after a failed write.
+/// A job panicked because of a bug. Its work is incomplete, as after a failed write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a storage job panicked")]
 pub struct JobPanicked;
 
-/// How a job went.
+/// A job's result and timing.
 #[derive(Clone, Copy, Debug)]
 pub struct JobReport<T> {
     /// What the work returned.
@@ -61,7 +61,7 @@ impl SyncPool {
     /// Starts `thread_count` threads, at least one.
     ///
     /// # Errors
-    /// When the system has no thread to give; those started by then end.
+    /// If a thread cannot be spawned. Those already started are stopped.
     pub fn spawn(thread_count: usize) -> io::Result<Self> {
         let thread_count = thread_count.max(1);
         let shared = Arc::new(Shared {
@@ -88,7 +88,7 @@ impl SyncPool {
         wake_one(queues);
     }
 
-    /// Queues work that may take long and that nobody waits for, behind all syncs.
+    /// Queues long-running background work, at a lower priority than syncs.
     pub fn submit_background<T: 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -106,7 +106,7 @@ impl Drop for SyncPool {
         self.threads.iter().for_each(|it| it.thread().unpark());
         let this = thread::current().id();
         for thread in self.threads.drain(..) {
-            // The pool may go with the last job, on one of its own threads.
+            // A job may drop the pool on one of its threads, which must not join itself.
             if thread.thread().id() != this && thread.join().is_err() {
                 tracing::error!("a sync thread panicked");
             }
@@ -140,14 +140,14 @@ impl Shared {
 
     fn run(&self) {
         while let Some((job, background)) = self.next() {
-            // A `done` that panics must not take the thread along, and with it everybody's syncs.
+            // A panic in `done` must not kill the thread, which other logs need for their syncs.
             if catch_unwind(AssertUnwindSafe(job)).is_err() {
                 tracing::error!("a storage job's completion callback panicked");
             }
             if background {
                 let mut queues = self.lock();
                 queues.background_running -= 1;
-                // Others may have left background work alone because of this one.
+                // Other threads may have skipped background jobs because of the concurrency limit.
                 if !queues.background.is_empty() {
                     wake_one(queues);
                 }
@@ -168,7 +168,7 @@ impl Shared {
                 queues.background_running += 1;
                 return Some((job, true));
             }
-            // What is left in the background queue is taken by the thread that is busy with it.
+            // The threads that are running background jobs will drain the background queue.
             if queues.closing {
                 return None;
             }
@@ -177,7 +177,7 @@ impl Shared {
             drop(queues);
             thread::park();
             queues = self.lock();
-            // It is still listed if something else has woken it.
+            // After a spurious wakeup, the thread is still in the idle list.
             queues.idle.retain(|it| it.id() != this.id());
         }
     }
@@ -191,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_job_is_reported_even_while_the_pool_goes() {
+    fn dropping_the_pool_completes_every_queued_job() {
         let reported = Arc::new(AtomicUsize::new(0));
         let pool = SyncPool::spawn(3).expect("threads");
         for index in 0..500 {
@@ -256,6 +256,6 @@ mod tests {
         }
         assert!(second_done.try_recv().is_err(), "the second background job waits for the first");
         release.send(()).expect("receiver");
-        second_done.recv().expect("and runs after it");
+        second_done.recv().expect("the second job runs after the first");
     }
 }

@@ -1,4 +1,4 @@
-//! The transactions of one log: which are open, and what was aborted.
+//! The transaction state of one log: its open and aborted transactions.
 //!
 //! A pure function of the log's batches, like the [states of producers](crate::producers), whose
 //! snapshots carry it.
@@ -16,7 +16,7 @@ struct Ended {
     first: u64,
     /// Offset of its marker.
     marker: u64,
-    /// Every transaction with a later marker begins here or behind.
+    /// Every transaction with a later marker starts at or after this offset.
     open_from: u64,
 }
 
@@ -24,21 +24,21 @@ const ENDED_SIZE: usize = 32;
 const OPEN_SIZE: usize = 16;
 const MARKER_SIZE: usize = 24;
 
-/// An aborted transaction, as a reader of its records has to know it.
+/// An aborted transaction, as reported to `read_committed` consumers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AbortedTransaction {
-    /// Who wrote it.
+    /// The producer's id.
     pub producer_id: i64,
-    /// Offset of its first record: from here to its marker nothing of the producer counts.
+    /// Offset of its first record. The producer's records from here to the marker are aborted.
     pub first_offset: u64,
 }
 
 /// The last marker of a producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LastMarker {
-    /// Its transaction's number: one that is no greater has come before.
+    /// Its transaction number. A marker with an equal or lower number is a duplicate.
     pub number: u64,
-    /// First offset behind it.
+    /// First offset after it.
     pub end: u64,
 }
 
@@ -49,9 +49,9 @@ pub struct Transactions {
     open: BTreeMap<i64, u64>,
     /// The same offsets, in order.
     open_offsets: BTreeSet<u64>,
-    /// Those whose marker may not be decided yet, by marker.
+    /// Ended transactions whose marker may be undecided, ordered by marker offset.
     undecided: VecDeque<Ended>,
-    /// By marker.
+    /// Aborted transactions, ordered by marker offset.
     aborted: VecDeque<Ended>,
     markers: BTreeMap<i64, LastMarker>,
 }
@@ -108,7 +108,7 @@ impl Transactions {
         self.aborted.len()
     }
 
-    /// Takes in a batch of a transaction that is part of the log, with the marker that it is.
+    /// Applies a transactional batch of the log. `marker` is its content if it is a marker.
     pub(crate) fn note(&mut self, header: &BatchHeader, marker: Option<Marker>) {
         let (Some(producer_id), offset) = (header.producer_id(), header.base_offset()) else {
             return;
@@ -122,7 +122,7 @@ impl Transactions {
         };
         let last = LastMarker { number: marker.number, end: header.end_offset() };
         self.markers.insert(producer_id, last);
-        // A marker may come where nothing was written.
+        // The transaction may have no records in this partition.
         let Some(first) = self.open.remove(&producer_id) else { return };
         self.open_offsets.remove(&first);
         let open_from = self.open_offsets.first().copied().unwrap_or(header.end_offset());
@@ -139,8 +139,8 @@ impl Transactions {
         self.open.is_empty() && self.undecided.is_empty()
     }
 
-    /// The first offset that belongs to a transaction without a decided marker, or else
-    /// `decided_end`: whoever reads only what is committed ends there.
+    /// The last stable offset: the first offset of the oldest transaction without a decided marker,
+    /// or `decided_end` if that is lower.
     pub(crate) fn stable_end(&mut self, decided_end: u64) -> u64 {
         while self.undecided.front().is_some_and(|ended| ended.marker < decided_end) {
             self.undecided.pop_front();
@@ -166,14 +166,14 @@ impl Transactions {
         found
     }
 
-    /// Forgets what no reader can come to any more.
+    /// Drops the aborted transactions whose marker is before `start`.
     pub(crate) fn trim(&mut self, start: u64) {
         let count = self.aborted.partition_point(|ended| ended.marker < start);
         self.aborted.drain(..count);
     }
 
     fn check(&self) {
-        assert_eq!(self.open.len(), self.open_offsets.len(), "each begins at an offset of its own");
+        assert_eq!(self.open.len(), self.open_offsets.len(), "open transactions share an offset");
         let ascend = |all: &VecDeque<Ended>| {
             let last_two = all.iter().rev().take(2).map(|ended| ended.marker);
             last_two.is_sorted_by(|later, earlier| later > earlier)
@@ -217,8 +217,8 @@ impl Transactions {
         }
     }
 
-    /// The inverse of [`encode`](Self::encode), for a log up to `end`; `None` if the bytes end too
-    /// early or make no sense.
+    /// The inverse of [`encode`](Self::encode), for a log up to `end`; `None` if the bytes are
+    /// truncated or inconsistent.
     pub(crate) fn decode(fields: &mut Fields<'_>, end: u64) -> Option<Self> {
         let mut decoded = Self::default();
         for _ in 0..fields.u32()? {
@@ -237,7 +237,7 @@ impl Transactions {
             let (id, number, end) = (fields.i64()?, fields.u64()?, fields.u64()?);
             decoded.markers.insert(id, LastMarker { number, end });
         }
-        // What comes next is noted behind all of these.
+        // Offsets must be ordered and below `end`, because later batches are applied after them.
         let ascend = |all: &VecDeque<Ended>| {
             let is_before_end = all.back().is_none_or(|last| last.marker < end);
             is_before_end && all.iter().is_sorted_by(|a, b| a.marker < b.marker)
@@ -280,7 +280,7 @@ mod tests {
         (BatchHeader::parse(&bytes).expect("a header"), marker.map(|_| it))
     }
 
-    /// A log whose offsets hold what is given: who wrote, and whether that is a marker.
+    /// Applies one batch per offset, given as its producer id and, for a marker, the outcome.
     fn replay(batches: &[(i64, Option<bool>)]) -> Transactions {
         let mut all = Transactions::default();
         for (offset, (producer_id, marker)) in (0..).zip(batches) {
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_stable_ends_where_the_oldest_open_transaction_begins() {
+    fn stable_end_is_the_start_of_the_oldest_open_transaction() {
         let log = [(1, None), (2, None), (1, None), (2, COMMIT), (1, ABORT)];
         let ends = [(0, 0), (1, 0), (2, 0), (3, 0)];
         for (length, stable) in ends {
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn readers_hear_of_every_aborted_transaction_that_they_come_to() {
+    fn aborted_in_returns_every_aborted_transaction_that_overlaps_the_range() {
         // Producer 1 spans the log, 2 aborts twice inside of it, 3 commits.
         let log = [(1, None), (2, None), (2, ABORT), (3, None), (2, None), (3, COMMIT), (2, ABORT)];
         let all = replay(&[&log[..], &[(1, ABORT), (4, None), (4, ABORT)]].concat());
@@ -323,14 +323,14 @@ mod tests {
     }
 
     #[test]
-    fn what_was_cut_off_is_forgotten() {
+    fn trim_drops_aborted_transactions_before_the_start() {
         let mut all = replay(&[(1, None), (1, ABORT), (2, None), (2, ABORT)]);
         all.trim(2);
         assert_eq!((all.aborted_count(), aborted(&all, 2, 4)), (1, vec![(2, 2)]));
     }
 
     #[test]
-    fn a_snapshot_holds_all_of_it() {
+    fn snapshot_round_trips_and_truncation_is_detected() {
         let all = replay(&[(1, None), (2, None), (2, ABORT), (3, None), (3, COMMIT), (4, None)]);
         let mut bytes = Vec::new();
         all.encode(&mut bytes);
@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_that_nothing_can_follow_is_refused() {
+    fn snapshot_with_unordered_or_too_high_offsets_is_rejected() {
         let decode = |all: &Transactions, end| {
             let mut bytes = Vec::new();
             all.encode(&mut bytes);
@@ -357,11 +357,11 @@ mod tests {
         };
         let all = replay(&[(1, None), (1, ABORT), (2, None), (2, ABORT), (3, None)]);
         assert_eq!(decode(&all, 5), Some(all.clone()));
-        assert_eq!(decode(&all, 4), None, "a transaction begins behind the end");
-        assert_eq!(decode(&replay(&[(1, None), (1, ABORT)]), 1), None, "a marker lies there");
+        assert_eq!(decode(&all, 4), None, "a transaction starts at the end offset");
+        assert_eq!(decode(&replay(&[(1, None), (1, ABORT)]), 1), None, "a marker is at the end");
         let (mut undecided, mut aborted) = (all.clone(), all);
         undecided.undecided.swap(0, 1);
         aborted.aborted.swap(0, 1);
-        assert_eq!((decode(&undecided, 5), decode(&aborted, 5)), (None, None), "markers ascend");
+        assert_eq!((decode(&undecided, 5), decode(&aborted, 5)), (None, None), "unordered");
     }
 }

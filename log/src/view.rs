@@ -1,4 +1,4 @@
-//! Reading a log from any thread, beside the writer.
+//! Reading a log from any thread, concurrently with the writer.
 
 use std::io;
 use std::ops::{Deref, DerefMut, Range};
@@ -14,8 +14,8 @@ use crate::reader::{Next, Reader};
 use crate::segment::Segment;
 use crate::transactions::{AbortedTransaction, Transactions};
 
-/// Corrupt ranges that readers may have reported and the owner not yet taken; what is beyond is
-/// reported by those who read it next.
+/// Maximum number of corruption reports queued for the owner. Further ones are dropped, and are
+/// reported again by the next read of the range.
 const CORRUPTION_REPORTS: usize = 16;
 
 /// Shared by all blank logs.
@@ -32,9 +32,9 @@ pub(crate) struct Shared {
     /// Allocated by the first change.
     transactions: RwLock<Option<Box<Transactions>>>,
     start: AtomicU64,
-    /// Counts truncations: what a reader found corrupt may only have been cut meanwhile.
+    /// Incremented by truncations, so that a reader can tell a concurrent one from corruption.
     generation: AtomicU64,
-    /// What readers found corrupt since the owner last asked.
+    /// Corrupt ranges that readers have found and the owner has not collected yet.
     corrupted: Mutex<Vec<Range<u64>>>,
 }
 
@@ -79,7 +79,10 @@ impl Shared {
 
     pub(crate) fn push_segment(&self, segment: Arc<Segment>) {
         let mut segments = Vec::clone(&self.segments());
-        assert!(segments.last().is_none_or(|last| last.is_sealed()), "one segment is open");
+        assert!(
+            segments.last().is_none_or(|last| last.is_sealed()),
+            "the last segment is unsealed"
+        );
         segments.push(segment);
         self.set_segments(segments);
     }
@@ -127,7 +130,7 @@ impl Shared {
         }
     }
 
-    /// What readers found corrupt since the last call.
+    /// Takes the corrupt ranges that readers have found since the last call.
     pub(crate) fn take_corruption(&self) -> Vec<Range<u64>> {
         std::mem::take(&mut *self.corrupted.lock().unwrap_or_else(PoisonError::into_inner))
     }
@@ -156,10 +159,10 @@ pub struct Slice {
     /// Batches back to back: each element holds one or more whole batches of one segment. Sent in
     /// this order they are what a Fetch response carries.
     pub batches: Vec<Bytes>,
-    /// Base offset of the first batch; at most the offset asked for. The offset asked for if there
-    /// is none.
+    /// Base offset of the first batch, at most the requested offset. Equal to the requested offset
+    /// if the slice is empty.
     pub first_offset: u64,
-    /// Where to go on reading: the end of the last batch.
+    /// The offset for the next read: the end of the last batch.
     pub next_offset: u64,
 }
 
@@ -178,12 +181,12 @@ impl Slice {
 /// A reader's handle on a log: cheap to clone, and usable from any thread. It never waits for a
 /// write.
 ///
-/// A view knows nothing of what is decided: every read takes the end that the caller may see, and
-/// never looks beyond it. What it returns stays valid when the segment is deleted. It stays the
-/// same too, unless the range is truncated: only batches that are decided are safe from that.
+/// A view does not know the decided end: every read takes the end that the caller may see. The
+/// returned bytes stay valid when the segment is deleted. They change only if the range is
+/// truncated, which never happens to decided batches.
 ///
-/// Every batch that a read returns had a right checksum and leader epoch. Reading what is not in
-/// memory blocks: ask [`LogView::is_resident`] first on a thread that must not.
+/// Reads verify the checksum and leader epoch of every batch that they return. A page cache miss
+/// blocks, so a thread that must not block calls [`LogView::is_resident`] first.
 #[derive(Debug, Clone)]
 pub struct LogView {
     shared: Arc<Shared>,
@@ -242,14 +245,15 @@ impl LogView {
         self.shared.transactions().open_count()
     }
 
-    /// The aborted transactions with records, or a marker, from `from` up to `end`. Whoever reads
-    /// there passes over what their producers wrote, from each one's first offset to its marker.
+    /// The aborted transactions with records, or a marker, from `from` up to `end`. A
+    /// `read_committed` consumer skips their producers' records, from each one's first offset to
+    /// its marker.
     pub fn aborted_transactions(&self, from: u64, end: u64) -> Vec<AbortedTransaction> {
         self.shared.transactions().aborted_in(from, end)
     }
 
-    /// The answer to Kafka's OffsetForLeaderEpoch, for a log that ends at `end` for the asker: the
-    /// greatest leader epoch not above `leader_epoch`, and the end of its batches.
+    /// The OffsetForLeaderEpoch result, with `end` as the visible log end: the greatest leader
+    /// epoch not above `leader_epoch`, and the end of its batches.
     pub fn epoch_end_offset(&self, leader_epoch: i32, end: u64) -> Option<(i32, u64)> {
         self.shared.epochs().end_of(leader_epoch, self.start(), end)
     }
@@ -279,9 +283,9 @@ impl LogView {
                     Ok(()) | Err(_) => break,
                 }
             }
-            assert!(slice.first_offset <= from, "a read begins with the offset asked for");
-            assert!(slice.next_offset <= end, "a read goes no further than it may");
-            assert!(slice.is_empty() || slice.next_offset > from, "who reads on comes further");
+            assert!(slice.first_offset <= from, "the read starts after the requested offset");
+            assert!(slice.next_offset <= end, "the read passed the end offset");
+            assert!(slice.is_empty() || slice.next_offset > from, "the read made no progress");
             let is_short = slice.size() <= max_size || (min_one && slice.batches.len() == 1);
             assert!(is_short, "only a first batch may be longer than asked for");
             Ok(slice)
@@ -344,8 +348,8 @@ impl LogView {
         }
     }
 
-    /// Brings what [`LogView::read`] with these arguments needs into memory, and waits for the
-    /// device. What that cannot read shows itself to the read that follows.
+    /// Loads the range that [`LogView::read`] with these arguments needs into the page cache.
+    /// Blocks. Errors are only logged; the following read returns them.
     pub fn load(&self, from: u64, max_size: usize) {
         self.load_ranges(from, max_size);
         let segments = self.shared.segments();
@@ -437,9 +441,8 @@ impl LogView {
         Ok(())
     }
 
-    /// Corruption that is found while the log is truncated, or a file that is gone because its
-    /// segment was deleted, is not corruption: look again. The owner hears of what is, by
-    /// [`Log::corrupt`].
+    /// Runs `read`, and retries if it failed during a concurrent truncation or trim, which can look
+    /// like corruption. Real corruption is reported to the owner through [`Log::corrupt`].
     ///
     /// [`Log::corrupt`]: crate::Log::corrupt
     fn retry<T>(&self, read: impl Fn() -> LogResult<T>) -> LogResult<T> {
@@ -472,7 +475,7 @@ fn segments_from(segments: &[Arc<Segment>], from: u64) -> impl Iterator<Item = &
 }
 
 fn is_range_resident(segment: &Segment, range: Range<u64>) -> bool {
-    // Asking the system would cost a tailing consumer more than its read.
+    // Assume that unsynced bytes are cached: `mincore` costs more than a tailing consumer's read.
     segment.is_unsynced(range.start) || segment.file().is_ok_and(|file| file.is_resident(range))
 }
 
@@ -484,7 +487,7 @@ fn first_batch_size(segment: &Segment, from: u64) -> usize {
     }
 }
 
-/// Where in which files a read from `from` on finds up to `max_size` bytes.
+/// The byte ranges in each segment that a read of up to `max_size` bytes at `from` touches.
 fn file_ranges(
     segments: &[Arc<Segment>],
     from: u64,

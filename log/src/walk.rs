@@ -17,18 +17,18 @@ const WINDOW_SIZE: usize = 64 << 10;
 /// Batches at least this large are hopped over by reading only their headers.
 const LARGE_SIZE: usize = 8 << 10;
 
-/// Bytes that are searched at once for a batch behind corruption: about a sector, so that one that
-/// cannot be read hides little of what follows.
+/// Bytes searched at a time for a batch after corruption. About one sector, so that an unreadable
+/// sector hides few of the following bytes.
 const SEARCH_SIZE: usize = 512 + HEADER_SIZE - 1;
 
-/// What stands at the walker's position.
+/// The item at the walker's position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Frame {
     /// A batch that continues the one before, as far as its header tells.
     Batch(BatchHeader),
     /// Only zeros follow, at least as far as a header would reach, or nothing at all.
     End,
-    /// Something else.
+    /// Invalid or unreadable bytes.
     Bad(Corruption),
 }
 
@@ -45,8 +45,8 @@ pub(crate) struct Walker<'a> {
 }
 
 impl<'a> Walker<'a> {
-    /// Begins at `position`, where a batch with base offset `offset` is expected; what lies at or
-    /// beyond `limit` does not exist.
+    /// Begins at `position`, where a batch with base offset `offset` is expected; bytes at or
+    /// beyond `limit` are ignored.
     pub(crate) fn new(file: &'a dyn File, position: u64, offset: u64, limit: u64) -> Self {
         let limit = limit.min(file.size());
         Self { file, limit, position, offset, window: Vec::new(), window_position: 0, large: false }
@@ -57,7 +57,7 @@ impl<'a> Walker<'a> {
         (self.position, self.offset) = (position, offset);
     }
 
-    /// Reads again what it holds: the file may have other bytes now.
+    /// Discards the read buffer, because the file may have changed.
     pub(crate) fn forget(&mut self) {
         self.window.clear();
     }
@@ -75,7 +75,7 @@ impl<'a> Walker<'a> {
     /// Looks at the next frame without moving.
     ///
     /// # Errors
-    /// Only those that concern more than these bytes; an unreadable sector is [`Frame::Bad`].
+    /// None for the bytes at the position: an unreadable sector is returned as [`Frame::Bad`].
     pub(crate) fn peek(&mut self) -> io::Result<Frame> {
         let left = self.limit.saturating_sub(self.position);
         let wanted = left.min(HEADER_SIZE as u64) as usize;
@@ -105,7 +105,7 @@ impl<'a> Walker<'a> {
         Ok(Frame::Batch(header))
     }
 
-    /// The transaction marker that the batch is which [`peek`](Self::peek) returned.
+    /// Parses the batch that [`peek`](Self::peek) returned as a transaction marker, if it is one.
     pub(crate) fn marker(&mut self, header: &BatchHeader) -> Option<Marker> {
         if !header.is_control() || header.size() != Marker::BATCH_SIZE {
             return None;
@@ -114,19 +114,23 @@ impl<'a> Walker<'a> {
         Marker::parse(header, &batch[HEADER_SIZE..])
     }
 
-    /// Moves behind the batch that [`peek`](Self::peek) returned.
+    /// Moves past the batch that [`peek`](Self::peek) returned.
     pub(crate) fn advance(&mut self, header: &BatchHeader) {
-        assert_eq!(header.base_offset(), self.offset, "the walker steps over what it has seen");
+        assert_eq!(
+            header.base_offset(),
+            self.offset,
+            "advancing over a batch that is not the next"
+        );
         self.large = header.size() >= LARGE_SIZE;
         self.position += header.size() as u64;
-        assert!(self.position <= self.limit, "the walker stays where batches are");
+        assert!(self.position <= self.limit, "advanced beyond the limit");
         self.offset = header.end_offset();
     }
 
     /// Checks the checksum of the batch that [`peek`](Self::peek) returned.
     pub(crate) fn check(&mut self, header: &BatchHeader) -> Result<(), Corruption> {
         let end = self.position + header.size() as u64;
-        assert!(end <= self.limit, "only a batch that is there as a whole is checked");
+        assert!(end <= self.limit, "the batch extends beyond the limit");
         let mut at = self.position;
         let mut crc = Digest::new(CrcAlgorithm::Crc32Iscsi);
         while at < end {
@@ -140,8 +144,8 @@ impl<'a> Walker<'a> {
         Ok(header.check_crc(crc.finalize() as u32)?)
     }
 
-    /// Moves on behind a bad frame, to the next whole and intact batch of a later offset. Returns
-    /// whether there is one. Reads everything up to there.
+    /// Skips from a bad frame to the next whole and intact batch of a later offset. Returns whether
+    /// there is one. Reads everything up to there.
     pub(crate) fn find_intact(&mut self) -> bool {
         let mut at = self.position + 1;
         while at + HEADER_SIZE as u64 <= self.limit {
@@ -182,7 +186,7 @@ impl<'a> Walker<'a> {
             self.window.resize(ahead.min(left), 0);
             self.window_position = at;
             if self.file.read_at(&mut self.window, at).is_err() {
-                // Perhaps it is not these bytes that cannot be read, but some behind them.
+                // The unreadable sector may be in the read-ahead, so retry without that.
                 self.window.truncate(size);
                 if let Err(error) = self.file.read_at(&mut self.window, at) {
                     self.window.clear();

@@ -1,4 +1,4 @@
-//! Logs in a process that may open few files. That limit is the process's, so there is one test.
+//! Logs under a low file descriptor limit. The limit is process-wide, so there is only one test.
 
 mod support;
 
@@ -25,7 +25,7 @@ fn is_short<T>(result: Result<T, LogError>) -> bool {
     }
 }
 
-/// How many files this process has open within its limit; whoever started it may have left more.
+/// Number of open descriptors below `LIMIT`. Inherited ones may have higher numbers.
 fn open_count() -> usize {
     let open = std::fs::read_dir("/proc/self/fd").expect("a list").flatten();
     let number = |entry: std::fs::DirEntry| entry.file_name().to_str()?.parse().ok();
@@ -33,7 +33,7 @@ fn open_count() -> usize {
 }
 
 #[test]
-fn every_log_can_be_written_to_and_what_finds_no_descriptor_may_be_tried_again() {
+fn all_logs_stay_writable_with_few_descriptors_and_exhaustion_is_retryable() {
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: Some(LIMIT), maximum }).expect("a lower limit");
     let dir = tempfile::tempdir().expect("a temporary directory");
@@ -41,16 +41,17 @@ fn every_log_can_be_written_to_and_what_finds_no_descriptor_may_be_tried_again()
     let path = |index: usize| dir.path().join(index.to_string());
     let create = |index| {
         std::fs::create_dir(path(index)).expect("a directory");
-        Log::create(storage.clone(), &path(index), small_config()).expect("idle logs take none")
+        Log::create(storage.clone(), &path(index), small_config())
+            .expect("idle logs keep none open")
     };
     let mut logs: Vec<Log> = (0..100).map(create).collect();
     for _ in 0..3 {
-        logs.iter_mut().for_each(|log| append(log).expect("it finds one for a moment"));
+        logs.iter_mut().for_each(|log| append(log).expect("a descriptor is briefly available"));
     }
     let (half, most) = (LIMIT as usize / 2, LIMIT as usize / 8 * 7);
     assert!((half + 1..=most + 1).contains(&open_count()), "{} are open", open_count());
     for log in &mut logs {
-        assert_eq!(sync(log), 3, "syncs of directories find one");
+        assert_eq!(sync(log), 3, "directory syncs get a descriptor");
         assert_eq!(read_all(&log.view(), 0, 3).len(), 3);
     }
     assert!(open_count() <= LIMIT as usize / 4 * 3 + 1, "{} are open", open_count());
@@ -67,7 +68,7 @@ fn every_log_can_be_written_to_and_what_finds_no_descriptor_may_be_tried_again()
     assert!(is_short(logs[1].truncate(0)));
     assert!(is_short(append(&mut logs[99])));
     drop(others);
-    append(&mut logs[99]).expect("there are some again");
+    append(&mut logs[99]).expect("descriptors are available again");
     let log = &mut logs[0];
     log.tick(1000);
     assert_eq!(sync(log), 4);

@@ -1,4 +1,4 @@
-//! A replay with few file descriptors. That limit is the process's, so there is one test.
+//! Reading a whole log with few descriptors. The limit is process-wide, so there is only one test.
 
 mod support;
 

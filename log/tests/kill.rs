@@ -39,7 +39,7 @@ fn batch_at(base_offset: u64, leader_epoch: i32) -> Batch {
     spec.producer(5, 0, (base_offset % (1 << 31)) as i32).batch()
 }
 
-/// The writer: appends, syncs and says what is durable, until it is killed.
+/// The child process: appends, syncs and prints its durable end until it is killed.
 #[test]
 #[ignore = "manual: a child process of the other test"]
 fn writer() {
@@ -50,7 +50,7 @@ fn writer() {
     assert!(report.faulty.is_empty(), "{report:?}");
     let mut epoch = log.epochs().latest().unwrap_or(0) + 1;
     let mut out = std::io::stdout().lock();
-    writeln!(out, "\nopened").expect("said");
+    writeln!(out, "\nopened").expect("printed");
     loop {
         for _ in 0..1 + random.below(4) {
             let batch = batch_at(log.end(), epoch);
@@ -71,11 +71,11 @@ fn writer() {
         }
         while let Some(job) = log.poll_sync() {
             let durable_end = log.handle_synced(job.run()).expect("synced");
-            writeln!(out, "durable {durable_end}").expect("said");
-            out.flush().expect("said");
+            writeln!(out, "durable {durable_end}").expect("printed");
+            out.flush().expect("flushed");
         }
         if random.chance(3) {
-            // A clean end and a new beginning.
+            // Close the log cleanly and reopen it.
             let mark = log.close().expect("closed");
             let (opened, report) =
                 Log::open(storage(), Path::new(&dir), config(), mark).expect("opened");
@@ -85,7 +85,7 @@ fn writer() {
     }
 }
 
-/// Runs the writer until it has said `count` ends, kills it, and returns the last one it said.
+/// Runs the writer until it has printed `count` durable ends, kills it, and returns the last one.
 fn run_and_kill(dir: &Path, mark: u64, seed: u64, count: u64) -> u64 {
     let mut child = Command::new(std::env::current_exe().expect("this test"))
         .args(["--exact", "writer", "--ignored", "--nocapture", "--test-threads=1"])
@@ -110,7 +110,7 @@ fn run_and_kill(dir: &Path, mark: u64, seed: u64, count: u64) -> u64 {
         }
     }
     child.kill().expect("killed");
-    // It may have said more before it died.
+    // It may have printed more before it was killed.
     for line in said.map_while(Result::ok) {
         if let Some(end) = line.strip_prefix("durable ").and_then(|n| n.parse().ok()) {
             acked = acked.max(end);
@@ -141,7 +141,7 @@ fn verify(dir: &Path, acked: u64) {
 }
 
 #[test]
-fn what_was_acknowledged_survives_two_hundred_kills() {
+fn acked_batches_survive_two_hundred_kills() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let path = dir.path().to_owned();
     drop(Log::create(storage(), &path, config()).expect("created"));
@@ -158,5 +158,5 @@ fn what_was_acknowledged_survives_two_hundred_kills() {
         }
     }
     verify(&path, acked);
-    assert!(acked > 1000, "the writer got somewhere: {acked}");
+    assert!(acked > 1000, "the writer made too little progress: {acked}");
 }

@@ -1,4 +1,4 @@
-//! How far a log is compacted.
+//! Persistent compaction progress of a log.
 //!
 //! # File `compaction`
 //!
@@ -18,7 +18,7 @@ use crate::storage::{Storage, read_file, replace_file};
 const NAME: &str = "compaction";
 const FIELDS_SIZE: usize = 40;
 
-/// What compaction has done to a log.
+/// A log's compaction progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Progress {
     /// Before this offset only the last record of each key is left.
@@ -27,7 +27,7 @@ pub(crate) struct Progress {
     pub(crate) removed_end: u64,
     /// Offsets of the segments that were joined last, or are about to be.
     pub(crate) joined: Range<u64>,
-    /// When the compaction began that came to `compacted_end`, in ms since 1970.
+    /// Start time of the compaction that reached `compacted_end`, in ms since 1970.
     pub(crate) time_ms: i64,
 }
 
@@ -76,7 +76,7 @@ impl ProgressFile {
         let durable = self.get();
         let mut progress = durable.clone();
         change(&mut progress);
-        assert!(progress.removed_end >= durable.removed_end, "what is removed does not come back");
+        assert!(progress.removed_end >= durable.removed_end, "the removed end decreased");
         if progress != durable {
             let written = replace_file(&*self.storage, &self.path, &encode(&progress));
             written.map_err(LogError::io(&self.path))?;
@@ -91,7 +91,7 @@ fn encode(progress: &Progress) -> Vec<u8> {
     let time = time_ms.cast_unsigned();
     let numbers = [*compacted_end, *removed_end, joined.start, joined.end, time];
     let image = encode_twice(&numbers.map(u64::to_le_bytes).concat());
-    debug_assert_eq!(decode(&image).as_ref(), Some(progress), "what is written can be read");
+    debug_assert_eq!(decode(&image).as_ref(), Some(progress), "encoding must round-trip");
     image
 }
 

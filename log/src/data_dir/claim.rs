@@ -1,8 +1,8 @@
-//! Taking a directory before it is known of which cluster it will be.
+//! Claiming a data directory before its cluster id is known.
 //!
-//! A cluster of several brokers forms from the ids of their data directories. So a directory gets
-//! its id, and the start is counted, before anything else is made or opened; then the cluster that
-//! formed is noted; and only then the rest is made, under that cluster's id.
+//! A cluster of several brokers forms from the ids of their data directories. So startup first
+//! assigns the directory id and counts the incarnation, then records the cluster that has formed,
+//! and only then formats the directory with that cluster's id.
 
 use std::io;
 use std::path::Path;
@@ -32,13 +32,13 @@ pub struct ClaimedDir {
 }
 
 impl DataDir {
-    /// The node id of whoever takes the directory's own, or waits to be allotted one.
+    /// Placeholder node id: use the id stored in the directory, or wait to be assigned one.
     pub const UNNUMBERED: u32 = u32::MAX;
 
-    /// Keeps the cluster's membership, one line of text, durably.
+    /// Persists the cluster's current membership, given as one line of text.
     ///
     /// # Errors
-    /// Whatever the storage reports.
+    /// Any IO error.
     pub fn keep_membership(&self, current_membership: &str) -> io::Result<()> {
         let path = self.path.join(NODE_IDENTITY);
         let found =
@@ -50,8 +50,8 @@ impl DataDir {
         replace_file(&*self.storage, &path, node_identity.encode().as_bytes())
     }
 
-    /// Checks from outside that a directory has all of its own files, and tells whose it is. Takes
-    /// no lock and changes nothing.
+    /// Checks that a directory has all required files, and returns its identity. Takes no lock and
+    /// changes nothing.
     ///
     /// # Errors
     /// The first file that is missing or corrupt. The journal's content is not read.
@@ -69,8 +69,8 @@ impl DataDir {
         }
     }
 
-    /// Takes the directory for one start of a node: created with its parents when missing, locked,
-    /// and counted. A directory without an id gets `new_directory`.
+    /// Claims the directory for one incarnation of a node: creates it and its parents if missing,
+    /// locks it and increments the incarnation count. One without an id gets `new_directory`.
     ///
     /// # Errors
     /// See [`DataDirError`].
@@ -137,13 +137,13 @@ impl ClaimedDir {
         self.node_identity.directory
     }
 
-    /// How often the directory has been started, this time included.
+    /// This incarnation's number: the count of startups, including this one.
     #[must_use]
     pub fn start(&self) -> u64 {
         self.node_identity.starts
     }
 
-    /// By which of its starts others may know the directory.
+    /// The directory's incarnation count and history.
     #[must_use]
     pub fn starts(&self) -> &Arc<Starts> {
         &self.starts
@@ -155,29 +155,29 @@ impl ClaimedDir {
         self.node_identity.initial_membership.as_ref()
     }
 
-    /// The node that the directory is of.
+    /// The id of the node that owns the directory.
     #[must_use]
     pub fn node_id(&self) -> u32 {
         self.node_identity.node_id
     }
 
-    /// What was [kept](DataDir::keep_membership) last.
+    /// The membership that was last [persisted](DataDir::keep_membership).
     #[must_use]
     pub fn current_membership(&self) -> Option<&str> {
         self.node_identity.current_membership.as_deref()
     }
 
-    /// Makes the directory, durably, a part of a running cluster that has admitted it.
+    /// Persists the node id and membership after a running cluster has admitted this broker.
     ///
     /// # Errors
-    /// Whatever the storage reports.
+    /// Any IO error.
     pub fn admit(
         &mut self,
         node_id: u32,
         initial_membership: InitialMembership,
         current_membership: String,
     ) -> Result<(), DataDirError> {
-        assert!(self.meta.is_none(), "what holds data is of its cluster already");
+        assert!(self.meta.is_none(), "a formatted directory cannot join a cluster");
         let node_identity = &mut self.node_identity;
         (
             node_identity.node_id,
@@ -187,7 +187,7 @@ impl ClaimedDir {
         self.write().map_err(|source| io_error(&self.path, source))
     }
 
-    /// Whether it holds the data of a broker that is its own cluster.
+    /// Whether it holds the data of a single-broker cluster.
     #[must_use]
     pub fn is_alone(&self) -> bool {
         self.meta.is_some() && self.node_identity.initial_membership.is_none()
@@ -199,21 +199,21 @@ impl ClaimedDir {
         &self.path
     }
 
-    /// Makes the directory, durably, a part of a cluster that has formed. It must hold no data yet
-    /// and be one of the members.
+    /// Persists the membership of a newly formed cluster. The directory must be unformatted and one
+    /// of the members.
     ///
     /// # Errors
-    /// Whatever the storage reports.
+    /// Any IO error.
     pub fn join(&mut self, initial_membership: InitialMembership) -> Result<(), DataDirError> {
-        assert!(self.meta.is_none(), "what holds data is of its cluster already");
+        assert!(self.meta.is_none(), "a formatted directory cannot join a cluster");
         let own = initial_membership.directory(self.node_identity.node_id);
-        assert_eq!(own, Some(self.node_identity.directory), "a member of the cluster");
+        assert_eq!(own, Some(self.node_identity.directory), "the directory is not a member");
         self.node_identity.initial_membership = Some(initial_membership);
         self.write().map_err(|source| io_error(&self.path, source))
     }
 
-    /// Opens the directory, or makes it a data directory: of the cluster that it has joined, and
-    /// else of the one that `cluster` says.
+    /// Opens the directory, formatting it if necessary. The cluster id is that of the cluster that
+    /// it has joined, or else comes from `cluster`.
     ///
     /// # Errors
     /// See [`DataDirError`].
@@ -236,15 +236,15 @@ impl ClaimedDir {
                 identity
             }
         };
-        assert!(self.node_identity.is_formatted, "nothing is opened before all of it is made");
+        assert!(self.node_identity.is_formatted, "opening an unformatted directory");
         check_owner(&self.path, identity, cluster, self.node_identity.node_id)?;
         DataDir::complete(self.storage, self.path, identity, is_new, self.starts, self.lock)
     }
 
-    /// Notes the number of this start. A full disk must not keep a broker from serving what it has.
+    /// Persists the incarnation number. A full disk must not prevent a broker from restarting.
     fn count(&self, is_new: bool) -> io::Result<()> {
-        // In this order: a build that knows no incarnation histories writes the node identity file
-        // alone.
+        // `starts` comes first: a higher count in the node identity file indicates that a build
+        // without incarnation histories has run.
         self.starts.write().and_then(|()| self.write()).or_else(|error| {
             let is_full = error.kind() == io::ErrorKind::StorageFull;
             if is_full && !is_new { Ok(()) } else { Err(error) }
@@ -257,7 +257,7 @@ impl ClaimedDir {
     }
 }
 
-/// The id of the directory of a broker that is its own cluster, made with the cluster.
+/// The directory id of a single-broker cluster, derived from the cluster id.
 pub(super) fn directory_of(cluster: ClusterId) -> DirectoryId {
     DirectoryId(cluster.0)
 }

@@ -1,4 +1,4 @@
-//! The file that says whose a data directory is.
+//! The `meta` file: the data directory's format, cluster id and node id.
 //!
 //! ```text
 //! # Synod data directory
@@ -33,13 +33,13 @@ impl Meta {
     /// The newest format of the whole directory that this build knows.
     pub(super) const FORMAT: u32 = 3;
 
-    /// The format of a directory whose partitions hold everything themselves.
+    /// The format of a directory without a WAL.
     const PLAIN: u32 = 2;
 
-    /// No such file is longer, in bytes.
+    /// Maximum file size in bytes.
     pub(super) const MAX_SIZE: u64 = 4096;
 
-    /// For a directory that is made now.
+    /// The metadata of a new directory.
     pub(super) fn new(identity: Identity) -> Self {
         Self { identity, format: Self::PLAIN }
     }
@@ -49,12 +49,12 @@ impl Meta {
         self.format >= 3
     }
 
-    /// The same directory while WALs may hold appends, or while they hold none.
+    /// Returns a copy with the format that corresponds to `uses_wal`.
     pub(super) fn with_wal(self, uses_wal: bool) -> Self {
         Self { format: if uses_wal { Self::FORMAT } else { Self::PLAIN }, ..self }
     }
 
-    /// Whether a node identity file stood beside it from the beginning.
+    /// Whether this format requires a node identity file.
     pub(super) fn has_node_identity(&self) -> bool {
         self.format >= 2
     }
@@ -74,7 +74,7 @@ impl Meta {
             field(lines.next(), "cluster").ok_or(corrupted("no cluster"))?;
         let node_id = field(lines.next(), "node").ok_or(corrupted("no node"))?;
         let meta = Self { identity: Identity { cluster_id, node_id }, format };
-        // There is one way to write it, so this compares the checksum and all else.
+        // The encoding is canonical, so this verifies the checksum and everything else.
         if meta.encode() == text { Ok(meta) } else { Err(corrupted("the checksum does not match")) }
     }
 }

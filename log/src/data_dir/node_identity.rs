@@ -1,4 +1,4 @@
-//! The file that says which directory this is, and of which cluster it is a part.
+//! The node identity file: the directory's id and its cluster membership.
 //!
 //! ```text
 //! # Synod data directory: its id and its cluster
@@ -14,10 +14,10 @@
 //! ```
 //!
 //! The lines from `cluster` on are there once a cluster of several brokers has formed. The checksum
-//! covers everything before its line. It is written again, by rename, at each start.
+//! covers everything before its line. The file is replaced by rename at each startup.
 //!
 //! Once brokers have joined or left, a line `roster …` before the checksum holds the newest list of
-//! them, and the format is 4: a build that knows only the founders must not vote.
+//! them, and the format is 4: a build that knows only the initial members must not vote.
 
 use super::meta::MetaError;
 use super::sheet::{self, field};
@@ -31,7 +31,7 @@ pub(super) struct NodeIdentity {
     pub(super) node_id: u32,
     /// How often the directory has been started.
     pub(super) starts: u64,
-    /// The rest of the directory has been made: what is missing of it now was lost.
+    /// Formatting has completed, so any missing file has been lost.
     pub(super) is_formatted: bool,
     pub(super) initial_membership: Option<InitialMembership>,
     pub(super) current_membership: Option<String>,
@@ -40,7 +40,7 @@ pub(super) struct NodeIdentity {
 impl NodeIdentity {
     pub(super) const FORMAT: u32 = 4;
 
-    /// No such file is longer, in bytes.
+    /// Maximum file size in bytes.
     pub(super) const MAX_SIZE: u64 = 4 << 20;
 
     pub(super) fn encode(&self) -> String {
@@ -100,7 +100,7 @@ impl NodeIdentity {
             initial_membership,
             current_membership,
         };
-        // There is one way to write it, so this compares the checksum and all else.
+        // The encoding is canonical, so this verifies the checksum and everything else.
         if node_identity.encode() == text {
             Ok(node_identity)
         } else {

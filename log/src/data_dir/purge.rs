@@ -9,15 +9,15 @@ use crate::key::PartitionKey;
 use crate::storage::Storage;
 
 impl DataDir {
-    /// Removes the files of deleted partitions and says of how many. May take long.
+    /// Removes the files of deleted partitions and returns the number of partitions. May take long.
     ///
     /// # Errors
-    /// Whatever the storage reports; the rest is removed next time.
+    /// Any IO error; the rest is removed next time.
     pub fn purge_deleted(&self) -> io::Result<usize> {
         self.purge_job()()
     }
 
-    /// As [`DataDir::purge_deleted`], for another thread.
+    /// Returns a closure that runs [`DataDir::purge_deleted`], for use on another thread.
     pub fn purge_job(&self) -> impl FnOnce() -> io::Result<usize> + Send + 'static {
         let (storage, path) = (Arc::clone(&self.storage), self.path.join(PARTITIONS));
         move || {
@@ -27,10 +27,10 @@ impl DataDir {
         }
     }
 
-    /// As [`DataDir::purge_deleted`] for these partitions only, without listing the others.
+    /// Like [`DataDir::purge_deleted`] for these partitions only, without listing the others.
     ///
     /// # Errors
-    /// Whatever the storage reports.
+    /// Any IO error.
     pub fn purge_partitions(&self, keys: &[PartitionKey]) -> io::Result<usize> {
         purge(&*self.storage, &self.path.join(PARTITIONS), keys.iter().copied())
     }

@@ -1,17 +1,17 @@
-//! The form of the small text files of a data directory: a title, a format, one field to a line, a
-//! checksum of all of it in the last line. Text, so that a person can tell directories apart.
+//! The common format of a data directory's small text files: a title, a format number, one field
+//! per line and a final checksum line. They are text so that operators can identify a directory.
 
 use std::str::{FromStr, Lines};
 
 use super::meta::MetaError;
 
-/// Ends a text with its checksum.
+/// Appends the checksum line to `text`.
 pub(super) fn seal(text: &str) -> String {
     format!("{text}crc32 {:08x}\n", crc32fast::hash(text.as_bytes()))
 }
 
-/// The file's text, its format and the lines behind that; `other` says what is wrong with a file of
-/// another title. The checksum is left to the caller: a newer format may have another.
+/// Returns the file's text, format number and remaining lines. `other` is the error for a wrong
+/// title. The caller verifies the checksum, because a newer format may compute it differently.
 pub(super) fn open<'a>(
     content: &'a [u8],
     title: &str,
@@ -30,7 +30,7 @@ pub(super) fn open<'a>(
     Ok((text, format, lines))
 }
 
-/// The value of a field, if the line is that field's.
+/// Parses the value in `line` if the line is the field `name`.
 pub(super) fn field<T: FromStr>(line: Option<&str>, name: &str) -> Option<T> {
     line?.strip_prefix(name)?.strip_prefix(' ')?.parse().ok()
 }

@@ -1,14 +1,14 @@
-//! The starts of a directory: how many there were, and which of them others may know it by.
+//! The incarnation count and history of a data directory, which detect a restored older copy.
 //!
-//! A copy of a directory goes on from the same number as the directory that it was copied from, so
-//! numbers alone do not tell the two apart. What does is drawn again for each start. The directory
-//! remembers by which of its starts others may know it; whoever knows it by another one knows a
-//! newer copy, which holds what this one has never heard of.
+//! A copy of a directory continues from the same incarnation number as the original, so each
+//! incarnation also has a random id. The directory records the incarnations that the cluster may
+//! have registered. If the cluster has registered another one, the broker has run on a newer copy,
+//! which has data that this one lacks.
 //!
 //! # File `starts`
 //!
-//! One sector that is overwritten in place: it takes no space, so that a broker with a full disk
-//! may restart as often as it has to, and is written whole or not at all. Little-endian:
+//! One sector, overwritten in place. The write is atomic and allocates no space, so a broker with a
+//! full disk can restart any number of times. Little-endian:
 //!
 //! ```text
 //!   0  8  number of the last start       12  8  the same number
@@ -20,9 +20,8 @@
 //!                                       508  4  crc32 from 12 on
 //! ```
 //!
-//! Builds before incarnation histories know the left side only. Where one of them was at work
-//! since, the two numbers differ, or the node identity file has counted on; then the incarnation
-//! history begins again.
+//! Builds without incarnation histories know only the left column. If such a build has run since,
+//! the two numbers differ or the node identity file has a higher count, and the history is reset.
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -38,16 +37,16 @@ const SIZE: usize = 512;
 const HISTORY_AT: usize = 12;
 const CHECKSUM_AT: usize = SIZE - 4;
 
-/// Bytes of one start.
+/// Encoded size of one incarnation.
 const START_SIZE: usize = 24;
 
-/// Most starts that are remembered. Each start that asks to be registered and ends before it hears
-/// of that adds one; the next answer cuts them back to one.
+/// Maximum length of the history. Each incarnation that requests registration and exits before the
+/// confirmation adds an entry; the next confirmation reduces the history to one.
 const MOST_STARTS: usize = 16;
 
 const _: () = assert!(HISTORY_AT + 26 + MOST_STARTS * START_SIZE <= CHECKSUM_AT);
 
-/// The file, as one start of the directory keeps it.
+/// The `starts` file of the running incarnation.
 #[derive(Debug)]
 pub struct Starts {
     storage: Arc<dyn Storage>,
@@ -57,18 +56,18 @@ pub struct Starts {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Notes {
-    /// The last start.
+    /// Number of the latest incarnation.
     number: u64,
     incarnation_history: IncarnationHistory,
     refused_for: Option<u64>,
 }
 
 impl Starts {
-    /// Reads the file and counts another start; the node identity file has counted
-    /// `identity_count`. Nothing is durable before [`Starts::write`].
+    /// Reads the file and increments the incarnation number. `identity_count` is the count in the
+    /// node identity file. Nothing is durable before [`Starts::write`].
     ///
     /// # Errors
-    /// Whatever the storage reports.
+    /// Any IO error.
     pub(super) fn next(
         storage: Arc<dyn Storage>,
         path: PathBuf,
@@ -92,45 +91,44 @@ impl Starts {
         Ok(Self { storage, path, notes: Mutex::new(notes) })
     }
 
-    /// The number of this start.
+    /// This incarnation's number.
     #[must_use]
     pub fn number(&self) -> u64 {
         self.notes().number
     }
 
-    /// By which starts others may know the directory.
+    /// The incarnations that the cluster may have registered.
     #[must_use]
     pub fn incarnation_history(&self) -> IncarnationHistory {
         self.notes().incarnation_history.clone()
     }
 
-    /// The start of a newer copy that the directory was refused for.
+    /// If the directory was rejected as an older copy, the newer copy's incarnation number.
     #[must_use]
     pub fn refused_for(&self) -> Option<u64> {
         self.notes().refused_for
     }
 
-    /// Notes, durably, that others may know the directory by `start` from now on. To be noted
-    /// before anybody is asked to remember it.
+    /// Durably adds `start` to the history. Call it before asking the cluster to register `start`.
     ///
     /// # Errors
-    /// Whatever the storage reports; with `StorageFull` all is as before.
+    /// Any IO error. After `StorageFull`, nothing has changed.
     pub fn add(&self, start: Start) -> io::Result<()> {
         self.change(|Notes { incarnation_history, .. }| {
             if incarnation_history.starts.contains(&start) {
                 return;
             }
             if incarnation_history.starts.len() >= MOST_STARTS {
-                // The first is the one that others do know. Of the rest the oldest is the least
-                // likely to become known after all.
+                // Keep the first entry, which the cluster has registered. Of the others, the oldest
+                // is the least likely to be registered late.
                 incarnation_history.starts.remove(1);
             }
             incarnation_history.starts.push(start);
         })
     }
 
-    /// Notes, durably, by which start the cluster knows the directory: never again by an earlier
-    /// one. A start that is not of this directory changes nothing.
+    /// Persists that the cluster has registered `known`, and drops the earlier incarnations. Does
+    /// nothing if `known` is not in this directory's history.
     ///
     /// # Errors
     /// As [`Starts::add`].
@@ -143,7 +141,7 @@ impl Starts {
         })
     }
 
-    /// Notes, durably, that this is an older copy: others know start `number` of a newer one.
+    /// Persists that this is an older copy: incarnation `number` has used a newer one.
     ///
     /// # Errors
     /// As [`Starts::add`].
@@ -155,7 +153,7 @@ impl Starts {
         let mut notes = self.notes();
         let mut changed = notes.clone();
         change(&mut changed);
-        assert_eq!(changed.number, notes.number, "a start keeps its number");
+        assert_eq!(changed.number, notes.number, "the incarnation number changed");
         if changed != *notes {
             self.write_notes(&changed)?;
             *notes = changed;
@@ -163,10 +161,10 @@ impl Starts {
         Ok(())
     }
 
-    /// Makes the number of this start durable.
+    /// Persists this incarnation's number.
     ///
     /// # Errors
-    /// Whatever the storage reports; `StorageFull` only if the file does not exist yet.
+    /// Any IO error; `StorageFull` only if the file does not exist yet.
     pub(super) fn write(&self) -> io::Result<()> {
         self.write_notes(&self.notes())
     }
@@ -204,20 +202,15 @@ impl Notes {
             content.extend(start.number.to_le_bytes());
             content.extend(start.random);
         }
-        assert!(content.len() <= CHECKSUM_AT, "all starts fit the sector");
+        assert!(content.len() <= CHECKSUM_AT, "the history exceeds the sector");
         content.resize(CHECKSUM_AT, 0);
         content.extend(crc32fast::hash(&content[HISTORY_AT..]).to_le_bytes());
         let content = content.try_into().expect("as long as the file");
-        debug_assert_eq!(
-            Notes::decode(&content).as_ref(),
-            Some(self),
-            "what is written can be read"
-        );
+        debug_assert_eq!(Notes::decode(&content).as_ref(), Some(self), "encoding must round-trip");
         content
     }
 
-    /// What a build wrote that knows incarnation histories; `None` if there is no such thing, or it
-    /// is corrupt.
+    /// Decodes the incarnation history. `None` if it is corrupt or an older build wrote the file.
     fn decode(content: &[u8; SIZE]) -> Option<Self> {
         let (checked, checksum) = content[HISTORY_AT..].split_last_chunk::<4>()?;
         if crc32fast::hash(checked) != u32::from_le_bytes(*checksum) {
@@ -240,7 +233,7 @@ impl Notes {
     }
 }
 
-/// The number of the last start, as every build writes it; 0 if there is none, or if it is corrupt.
+/// The incarnation number from the part that every build writes; 0 if it is missing or corrupt.
 fn counted(content: &[u8; SIZE]) -> u64 {
     let (number, rest) = content.split_first_chunk().expect("long enough");
     let is_whole = rest.starts_with(&crc32fast::hash(number).to_le_bytes());

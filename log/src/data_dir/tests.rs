@@ -1,4 +1,4 @@
-//! First starts cut short anywhere, wrong owners, missing pieces, deletions.
+//! Tests of interrupted first startups, wrong owners, missing files and partition deletion.
 
 use super::*;
 use crate::journal::JournalRecord;
@@ -21,13 +21,13 @@ fn key(partition: u32) -> PartitionKey {
 
 fn message(disk: &MemoryStorage) -> String {
     match open(disk) {
-        Ok(_) => panic!("opened"),
+        Ok(_) => panic!("opening should have failed"),
         Err(error) => error.to_string(),
     }
 }
 
 #[test]
-fn a_first_start_may_be_cut_short_anywhere() {
+fn first_startup_recovers_from_a_power_loss_at_any_point() {
     let disk = MemoryStorage::new(0);
     open(&disk).expect("healthy");
     let operations = disk.operation_count();
@@ -46,14 +46,14 @@ fn a_first_start_may_be_cut_short_anywhere() {
             dir.open_journal(JournalConfig::default()).expect("a whole journal");
             drop(dir);
             disk.crash();
-            let dir = open().expect("what was complete stays complete");
+            let dir = open().expect("the formatted directory survives a crash");
             assert!(!dir.is_new(), "operation {operation}");
         }
     }
 }
 
 #[test]
-fn a_directory_keeps_its_owner() {
+fn directory_rejects_another_process_cluster_or_node() {
     let disk = MemoryStorage::new(0);
     let dir = open(&disk).expect("healthy");
     assert!(dir.is_new());
@@ -82,7 +82,7 @@ fn a_directory_keeps_its_owner() {
 }
 
 #[test]
-fn missing_pieces_are_refused_never_taken_for_empty() {
+fn missing_files_are_an_error_and_not_treated_as_empty() {
     let broken = |break_it: &dyn Fn(&MemoryStorage)| {
         let disk = MemoryStorage::new(0);
         let dir = open(&disk).expect("healthy");
@@ -109,7 +109,7 @@ fn missing_pieces_are_refused_never_taken_for_empty() {
         broken(&|disk| remove_tree(disk, &root().join(PARTITIONS)).expect("healthy")),
         lost("partitions")
     );
-    // Without any partition directory the used journal alone says that meta was there.
+    // Even without partition directories, a used journal shows that `meta` once existed.
     assert_eq!(
         broken(&|disk| {
             remove(META)(disk);
@@ -120,16 +120,16 @@ fn missing_pieces_are_refused_never_taken_for_empty() {
 }
 
 #[test]
-fn what_is_not_ours_or_not_for_us_gets_a_clear_answer() {
+fn foreign_newer_corrupt_and_read_only_directories_get_clear_errors() {
     let disk = MemoryStorage::new(0);
     create_dirs(&disk, root()).expect("healthy");
     disk.install(&root().join("thesis.odt"), b"years of work").expect("healthy");
     assert!(message(&disk).contains("it contains \"thesis.odt\""));
-    assert!(!disk.exists(&root().join(META)).expect("healthy"), "nothing was put beside it");
+    assert!(!disk.exists(&root().join(META)).expect("healthy"), "the directory was not formatted");
 
     let disk = MemoryStorage::new(0);
     drop(open(&disk).expect("healthy"));
-    let meta = String::from_utf8(disk.content(&root().join(META)).expect("there")).expect("text");
+    let meta = String::from_utf8(disk.content(&root().join(META)).expect("exists")).expect("text");
     disk.install(&root().join(META), meta.replace("format 2", "format 4").as_bytes()).expect("ok");
     assert_eq!(
         message(&disk),
@@ -141,11 +141,11 @@ fn what_is_not_ours_or_not_for_us_gets_a_clear_answer() {
     disk.set_read_only(true);
     assert!(message(&disk).starts_with("/var/data is not writable: "));
     disk.set_read_only(false);
-    open(&disk).expect("as it was");
+    open(&disk).expect("the restored directory opens");
 }
 
 #[test]
-fn partitions_come_and_go_whole() {
+fn partition_creation_and_deletion_are_atomic_across_crashes() {
     for seed in 0..40 {
         let disk = MemoryStorage::new(seed);
         let dir = open(&disk).expect("healthy");
@@ -164,7 +164,7 @@ fn partitions_come_and_go_whole() {
         disk.create_dir(&unknown).expect("healthy");
         disk.sync_dir(&root().join(PARTITIONS)).expect("healthy");
         if seed % 2 == 0 {
-            // The power may go anywhere on the way.
+            // Lose power at some point of the purge.
             disk.schedule(disk.operation_count() + seed % 9, Fault::PowerOff);
         }
         let purged = dir.purge_deleted();
@@ -176,16 +176,16 @@ fn partitions_come_and_go_whole() {
         assert_eq!(dir.partitions().expect("healthy"), [key(0), key(2)]);
         dir.purge_deleted().expect("healthy");
         assert_eq!(disk.list(&root().join(PARTITIONS)).expect("healthy").len(), 3);
-        assert!(disk.exists(&unknown).expect("healthy"), "what is not understood stays");
+        assert!(disk.exists(&unknown).expect("healthy"), "unrecognized entries are kept");
         for partition in [0, 2] {
             let segment = dir.partition_path(key(partition)).join("segment");
-            assert_eq!(disk.content(&segment).expect("there"), b"records");
+            assert_eq!(disk.content(&segment).expect("exists"), b"records");
         }
     }
 }
 
 #[test]
-fn a_suspect_directory_says_so_until_it_is_cleared() {
+fn suspect_marker_persists_until_it_is_cleared() {
     let disk = MemoryStorage::new(0);
     let dir = open(&disk).expect("healthy");
     assert_eq!(dir.suspect(), None);
@@ -202,9 +202,9 @@ fn a_suspect_directory_says_so_until_it_is_cleared() {
 }
 
 #[test]
-fn a_directory_that_uses_a_wal_says_so_whenever_the_power_fails() {
+fn wal_flag_changes_atomically_across_a_power_loss() {
     let format = |disk: &MemoryStorage| {
-        let meta = disk.content(&root().join(META)).expect("there");
+        let meta = disk.content(&root().join(META)).expect("exists");
         let text = String::from_utf8(meta).expect("text");
         text.lines().nth(1).expect("a format").to_owned()
     };
@@ -225,7 +225,7 @@ fn a_directory_that_uses_a_wal_says_so_whenever_the_power_fails() {
         let noted = dir.set_uses_wal(true).is_ok();
         drop(dir);
         disk.crash();
-        // Without the fault, if it has not struck.
+        // Forking discards the scheduled fault if it has not fired.
         let disk = disk.fork(operation);
         let found = format(&disk);
         assert!(found == "format 3" || !noted && found == "format 2", "{operation}: {found}");

@@ -1,4 +1,4 @@
-//! How a journal fails.
+//! Journal errors.
 
 use std::io;
 use std::sync::Arc;
@@ -9,8 +9,8 @@ use crate::key::PartitionKey;
 /// Why a submission did not become durable.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum JournalError {
-    /// A write or sync failed. Final: what was submitted since may or may not be on the device, and
-    /// nothing more is taken. The process has to end.
+    /// A write or sync failed. This is fatal: pending submissions may or may not be on the device,
+    /// later ones are rejected, and the process has to exit.
     #[error("the journal failed and accepts no more writes: {0}")]
     Failed(Arc<io::Error>),
     /// There was no space for the submission. Nothing was written; later submissions may succeed.
@@ -21,10 +21,10 @@ pub enum JournalError {
     TooLarge {
         /// Encoded size of the records.
         size: usize,
-        /// The largest size.
+        /// The maximum size.
         limit: usize,
     },
-    /// A promise or an incarnation would go back: the caller's error. Nothing was written.
+    /// A promise or incarnation number would decrease: a bug in the caller. Nothing was written.
     #[error("a journal record would revert an earlier one{}", match .key {
         Some(key) => format!(" of partition {key}"),
         None => String::new(),
@@ -61,14 +61,13 @@ pub enum JournalOpenError {
     /// Another node wrote it.
     #[error("the journal belongs to {found}, not to {expected}")]
     Foreign {
-        /// Who wrote it.
+        /// The identity in the file.
         found: Identity,
-        /// Who opens it.
+        /// The identity of the broker that opens it.
         expected: Identity,
     },
-    /// Something that was synced is corrupt or missing. The journal holds promises to other nodes;
-    /// going on without one of them could lose acknowledged records elsewhere, so nothing is
-    /// guessed.
+    /// Synced data is corrupt or missing. Continuing without a persisted promise could lose
+    /// acknowledged records on other nodes, so the journal is not opened.
     #[error(
         "the journal is corrupt at byte {position}: {reason}; this broker's persisted promises are \
          lost. Restore the file, or replace the broker with an empty data directory"
@@ -79,10 +78,10 @@ pub enum JournalOpenError {
         /// What is wrong.
         reason: &'static str,
     },
-    /// The file is longer than any journal gets.
+    /// The file exceeds the maximum journal size.
     #[error("the journal has {0} bytes, more than its maximum size")]
     TooLong(u64),
-    /// The journal could not note that it was opened.
+    /// The new incarnation record could not be written.
     #[error(transparent)]
     Write(#[from] JournalError),
     /// The journal's thread did not start.

@@ -1,4 +1,4 @@
-//! How groups of records lie in the journal's file.
+//! The journal's file format.
 //!
 //! Two equal headers, each in a sector of its own, then frames, then zeros to the end of the file:
 //!
@@ -13,9 +13,10 @@
 //! ```
 //!
 //! All numbers are little-endian. A frame's checksum covers the generation, which a rewrite raises,
-//! and the checksum of the frame before; so a frame fits one place in one file. Each frame is
-//! written twice, back to back and byte for byte the same: one corrupt copy costs nothing, and the
-//! last frame of the file, which nothing behind it vouches for, is as safe as the others.
+//! and the checksum of the frame before; so a frame is valid at only one position in one file. Each
+//! frame is written twice, back to back and byte for byte the same: one corrupt copy loses no data,
+//! and the last frame of the file, which no later frame proves to have been synced, is as safe as
+//! the others.
 
 use super::record::{JournalRecord, take, take_u32, take_u64};
 use crate::identity::{ClusterId, Identity};
@@ -39,16 +40,16 @@ const MAGIC: &[u8; 8] = b"SYNODJNL";
 const MARKER: &[u8; 4] = b"SJF1";
 const HEADER_CHECKED: usize = 40;
 
-const _: () = assert!(HEADER_CHECKED + size_of::<u32>() <= HEADER_SIZE, "a copy has its checksum");
+const _: () = assert!(HEADER_CHECKED + size_of::<u32>() <= HEADER_SIZE, "header exceeds a sector");
 
-/// The beginning of the file.
+/// The file header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Header {
     pub(super) identity: Identity,
     pub(super) generation: u64,
 }
 
-/// What the first sectors of a file say.
+/// The result of reading the two header copies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum HeaderFound {
     Good { header: Header, corrupt_copies: u32 },
@@ -57,7 +58,7 @@ pub(super) enum HeaderFound {
 }
 
 impl Header {
-    /// Both copies.
+    /// Encodes both copies.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut copy = Vec::with_capacity(2 * HEADER_SIZE);
         copy.extend_from_slice(MAGIC);
@@ -72,7 +73,7 @@ impl Header {
         copy
     }
 
-    /// The checksum that the first frame continues.
+    /// The checksum that the first frame chains to.
     pub(super) fn chain(&self) -> u32 {
         crc32fast::hash(&self.encode()[..HEADER_CHECKED])
     }
@@ -113,7 +114,7 @@ fn read_header(copy: &[u8]) -> Option<Header> {
         .then_some(Header { identity: Identity { cluster_id, node_id }, generation })
 }
 
-/// Where a frame stands in its file: what makes its checksum.
+/// A frame's place in the checksum chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Link {
     pub(super) generation: u64,
@@ -132,12 +133,12 @@ pub(super) struct Frame<'a> {
 }
 
 impl<'a> Frame<'a> {
-    /// Bytes that one copy takes.
+    /// Size of one copy in bytes.
     pub(super) fn size(&self) -> usize {
         FRAME_PREFIX_SIZE + self.payload.len()
     }
 
-    /// Bytes that one copy of the frame at the beginning of `bytes` would take, intact or not.
+    /// Size of one copy according to the unverified frame prefix at the start of `bytes`.
     pub(super) fn claimed_size(mut bytes: &[u8]) -> Option<usize> {
         if take::<4>(&mut bytes)? != *MARKER {
             return None;
@@ -176,7 +177,7 @@ impl<'a> Frame<'a> {
         }
     }
 
-    /// The records of the payload; `None` when it is not made of records.
+    /// Decodes the payload; `None` if it is malformed.
     pub(super) fn records(&self) -> Option<Vec<JournalRecord>> {
         let mut rest = self.payload;
         let mut records = Vec::new();
@@ -197,7 +198,7 @@ pub(super) fn encode_frame(link: Link, records: &[JournalRecord]) -> (Vec<u8>, u
     (frame, crc)
 }
 
-/// Fills in what stands before the payload and gives the checksum.
+/// Fills in the frame prefix and returns the checksum.
 pub(super) fn seal_frame(link: Link, frame: &mut [u8]) -> u32 {
     let size = frame.len() - FRAME_PREFIX_SIZE;
     assert!(size <= MAX_PAYLOAD_SIZE, "a frame's payload of {size} bytes");

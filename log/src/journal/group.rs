@@ -18,17 +18,17 @@ use crate::identity::Identity;
 use crate::key::PartitionKey;
 use crate::storage::Storage;
 
-/// How long a mark that nobody waits for may wait for company. Every sync of the journal holds up
-/// the logs' own on the same device; what is above a mark at a start is checked, some megabytes.
+/// Maximum time that a lazy durability mark waits to share a write. Each journal sync delays the
+/// logs' syncs on the same device, whereas a late mark only makes recovery check a few more MB.
 pub const LAZY_DELAY: Duration = Duration::from_millis(50);
 
-/// Called on the journal's thread once the submission is durable, or will never be. It must not
-/// block for long, as every other submission waits behind it.
+/// Called on the journal's thread once the submission is durable, or has failed. It must not block
+/// for long, as every other submission waits behind it.
 pub type JournalDone = Box<dyn FnOnce(Result<(), JournalError>) + Send>;
 
-/// How a journal behaves; the default is right for a broker.
+/// Journal settings. The defaults suit a broker.
 pub struct JournalConfig {
-    /// How long a lazy mark may wait for company. [`LAZY_DELAY`] by default.
+    /// Maximum time that a lazy mark waits to share a write. [`LAZY_DELAY`] by default.
     pub lazy_delay: Duration,
     /// Called on the journal's thread with the time that each write and sync took.
     pub on_sync: Option<Box<dyn Fn(Duration) + Send>>,
@@ -48,8 +48,8 @@ impl fmt::Debug for JournalConfig {
     }
 }
 
-/// A handle on the broker's journal. Clones share one journal; the last one to go ends its thread
-/// after everything submitted is durable.
+/// A handle on the broker's journal. Clones share one journal; dropping the last one stops its
+/// thread after everything submitted is durable.
 #[derive(Clone, Debug)]
 pub struct Journal(Arc<Owner>);
 
@@ -69,7 +69,7 @@ struct Shared {
     work: Condvar,
     /// Wakes submitters that wait for space.
     space_freed: Condvar,
-    /// How far the journal has come.
+    /// The current [`JournalProgress`].
     progress: AtomicU64,
 }
 
@@ -82,15 +82,15 @@ impl fmt::Debug for Shared {
 struct State {
     queue: JournalQueue<JournalDone>,
     closing: Option<Closing>,
-    /// Why nothing more is taken.
+    /// The error that new submissions get, once the journal has stopped.
     ended: Option<JournalError>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Closing {
-    /// Everything submitted so far, then end.
+    /// Write all queued submissions, then stop.
     Drain,
-    /// The same, and note that the journal is complete.
+    /// Like `Drain`, and also record a clean shutdown.
     Clean,
 }
 
@@ -133,8 +133,8 @@ impl Journal {
     /// Records of earlier submissions, by anyone, are durable by then too. Without records it is a
     /// barrier.
     ///
-    /// Blocks while far more is queued than one sync can take, except on the journal's own thread.
-    /// When the journal has ended, `done` is called here and now.
+    /// Blocks while the queue is full, except on the journal's own thread. If the journal has
+    /// stopped, `done` is called immediately on the caller's thread.
     pub fn submit(&self, records: Vec<JournalRecord>, done: Option<JournalDone>) {
         let mut state = self.0.shared.lock();
         let may_wait = thread::current().id() != self.0.thread_id;
@@ -153,8 +153,8 @@ impl Journal {
         }
     }
 
-    /// As [`Journal::submit`], blocking until the records are durable. Not for the journal's own
-    /// thread.
+    /// Like [`Journal::submit`], blocking until the records are durable. Do not call it on the
+    /// journal's own thread.
     ///
     /// # Errors
     /// See [`JournalError`].
@@ -166,9 +166,9 @@ impl Journal {
         receiver.recv().unwrap_or(Err(JournalError::Closed))
     }
 
-    /// Takes durability marks that nobody waits for: they become durable with the next submission,
-    /// at the latest after the configured delay. A newer mark of a partition replaces an older one,
-    /// so this never blocks and holds one mark per partition at most.
+    /// Queues durability marks without a callback. They become durable with the next submission, at
+    /// the latest after the configured delay. A newer mark of a partition replaces an older one, so
+    /// this never blocks and holds one mark per partition at most.
     pub fn submit_lazy(&self, marks: impl IntoIterator<Item = (PartitionKey, u64)>) {
         let mut state = self.0.shared.lock();
         if state.refusal().is_some() {
@@ -185,29 +185,29 @@ impl Journal {
         self.submit(vec![JournalRecord::Forget { key }], done);
     }
 
-    /// How far the journal had come when it was opened.
+    /// The journal's progress when it was opened.
     #[must_use]
     pub fn found(&self) -> JournalProgress {
         self.0.found
     }
 
-    /// How far the journal has come, durably.
+    /// The journal's current durable progress.
     #[must_use]
     pub fn progress(&self) -> JournalProgress {
         JournalProgress(self.0.shared.progress.load(Relaxed))
     }
 
-    /// Why the journal takes nothing more, if that is so.
+    /// The error that stopped the journal, if it has stopped.
     #[must_use]
     pub fn failure(&self) -> Option<JournalError> {
         self.0.shared.lock().ended.clone()
     }
 
-    /// Makes everything submitted so far durable, notes that the journal is complete, and ends it
-    /// for all clones. Not for the journal's own thread.
+    /// Makes all submissions durable, records a clean shutdown, and stops the journal for all
+    /// clones. Do not call it on the journal's own thread.
     ///
     /// # Errors
-    /// `Failed` or `DiskFull` when that did not work; then the next opening is not clean.
+    /// `Failed` or `DiskFull`. The next startup then sees an unclean shutdown.
     pub fn close(&self) -> Result<(), JournalError> {
         self.0.end(Closing::Clean);
         match self.0.shared.lock().ended.clone() {
@@ -217,14 +217,14 @@ impl Journal {
     }
 }
 
-/// What [`Journal::open`] gives.
+/// The result of [`Journal::open`].
 #[derive(Debug)]
 pub struct OpenedJournal {
     /// The handle.
     pub journal: Journal,
-    /// What the journal knows of each partition.
+    /// The recovered state of each partition.
     pub partitions: BTreeMap<PartitionKey, PartitionDurable>,
-    /// What opening it found.
+    /// The recovery report.
     pub report: JournalReport,
 }
 
@@ -233,7 +233,7 @@ impl Owner {
         self.shared.lock().closing.get_or_insert(how);
         self.shared.work.notify_one();
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
-        // The last handle may go with a callback, on the journal's own thread: it ends by itself.
+        // A callback may drop the last handle on the journal's thread, which must not join itself.
         if let Some(thread) = thread
             && thread::current().id() != self.thread_id
             && thread.join().is_err()
@@ -261,7 +261,7 @@ impl State {
     }
 }
 
-/// The thread's side.
+/// The state of the journal's thread.
 struct Worker {
     store: JournalStore,
     shared: Arc<Shared>,
@@ -270,7 +270,7 @@ struct Worker {
 
 impl Worker {
     fn run(mut self) {
-        // Also when a callback panics, nobody may wait for ever.
+        // Complete all queued submissions even if a callback panics.
         let _answer_all = AnswerAll(Arc::clone(&self.shared));
         while let Some(group) = self.next_group() {
             if let Err(error) = self.write_group(group) {
@@ -284,7 +284,7 @@ impl Worker {
                 return;
             }
         }
-        assert!(self.shared.lock().queue.is_empty(), "all that was submitted is written");
+        assert!(self.shared.lock().queue.is_empty(), "submissions remain after the drain");
         let clean = self.shared.lock().closing == Some(Closing::Clean);
         let result = if clean { self.store.close() } else { Ok(()) };
         self.shared.lock().ended = Some(result.err().unwrap_or(JournalError::Closed));
@@ -316,14 +316,14 @@ impl Worker {
         }
     }
 
-    /// Makes a group durable and tells everybody in it.
+    /// Makes a group durable and calls the callback of each submission.
     ///
     /// # Errors
     /// `Failed`, when the journal has to end.
     fn write_group(&mut self, group: Vec<Submission<JournalDone>>) -> Result<(), JournalError> {
         let (started, count) = (Instant::now(), group.len());
         let results = self.store.write_group(group);
-        assert_eq!(results.len(), count, "everybody hears what became of it");
+        assert_eq!(results.len(), count, "one result for each submission");
         self.shared.progress.store(self.store.progress().0, Relaxed);
         if let Some(on_sync) = &self.config.on_sync
             && results.iter().any(|(_, result)| result.is_ok())
@@ -344,7 +344,7 @@ impl Worker {
     }
 }
 
-/// On the way out of the thread, however it ends, answers everything that is still queued.
+/// Drop guard that fails all queued submissions when the thread exits or panics.
 struct AnswerAll(Arc<Shared>);
 
 impl Drop for AnswerAll {

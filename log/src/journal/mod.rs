@@ -1,17 +1,15 @@
-//! The broker's small file of persisted promises and durability marks: all that must be durable and
-//! is not payload.
+//! The journal: the broker's small file of persisted promises and durability marks.
 //!
 //! One journal serves all partitions of a broker, so however many of them make a promise at once,
 //! one sync makes them all durable. [`Journal`] is the handle: [`Journal::submit`] hands records to
 //! the journal's own thread, which writes whatever has gathered since its last sync as one frame,
 //! syncs once, and then calls back. Nothing waits for a timer, except marks given to
-//! [`Journal::submit_lazy`], which ride along with whatever comes next and go alone when nothing
-//! comes.
+//! [`Journal::submit_lazy`], which are written with the next submission, or alone after a delay.
 //!
-//! The file's form is in `frame.rs`, the rules of reading it back in `recover.rs`. Its promise:
-//! what a callback reported as durable is there after any crash, also with one bit of the file
-//! flipped; what is there was submitted; and a file that is corrupt beyond that, cut, or from
-//! another node is refused.
+//! `frame.rs` has the file format and `recover.rs` the recovery rules. The guarantees: a record
+//! that was reported as durable survives any crash and any single flipped bit; recovery returns
+//! only submitted records; and a file that is more corrupt than that, truncated, or from another
+//! node is rejected.
 
 mod error;
 mod frame;

@@ -1,7 +1,7 @@
-//! What waits to be written to the journal, in which order, and how much of it goes together.
+//! The journal's submission queue, which orders submissions and groups them into frames.
 //!
-//! It knows no thread and no clock: the journal's thread drives it, and so does the simulator, in
-//! its own time. Times count from whatever moment the owner likes.
+//! It has no thread or clock, so both the journal's thread and the simulator can drive it. Times
+//! are relative to any origin that the owner chooses.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -21,12 +21,12 @@ const QUEUE_COUNT: usize = 64 * 1024;
 /// The longest record's encoded size.
 const RECORD_SIZE: usize = 37;
 
-/// Records that become durable together, and whatever is to be done then.
+/// Records that become durable together, and their completion callback.
 #[derive(Debug)]
 pub struct Submission<D> {
     /// The records.
     pub records: Vec<JournalRecord>,
-    /// What its submitter gave.
+    /// The submitter's callback or token.
     pub done: Option<D>,
     size: usize,
 }
@@ -37,34 +37,33 @@ pub struct JournalQueue<D> {
     submissions: VecDeque<Submission<D>>,
     /// Encoded bytes of all submissions.
     size: usize,
-    /// Marks that wait for company. All are newer than any mark among the submissions.
+    /// Lazy marks that wait to share a write. They are newer than any mark in the submissions.
     lazy: BTreeMap<PartitionKey, u64>,
     lazy_since: Option<Duration>,
     lazy_delay: Duration,
 }
 
 impl<D> JournalQueue<D> {
-    /// An empty queue whose lazy marks wait for company for `lazy_delay` at most.
+    /// Creates an empty queue whose lazy marks wait at most `lazy_delay`.
     #[must_use]
     pub fn new(lazy_delay: Duration) -> Self {
         let (submissions, lazy) = (VecDeque::new(), BTreeMap::new());
         Self { submissions, size: 0, lazy, lazy_since: None, lazy_delay }
     }
 
-    /// Whether far more waits than one write can take.
+    /// Whether the queue has reached its size or count limit.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.size >= QUEUE_SIZE || self.submissions.len() >= QUEUE_COUNT
     }
 
-    /// Whether nothing waits but lazy marks.
+    /// Whether no submission is queued. Lazy marks do not count.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.submissions.is_empty()
     }
 
-    /// Queues records. A mark among them replaces an older lazy one, and a forgotten partition
-    /// needs none.
+    /// Queues records. A `Mark` or `Forget` among them cancels the partition's lazy mark.
     ///
     /// # Errors
     /// `TooLarge`: they do not fit one write.
@@ -89,11 +88,11 @@ impl<D> JournalQueue<D> {
     }
 
     fn check(&self) {
-        assert!(self.size == 0 || !self.submissions.is_empty(), "an empty queue has no size");
-        assert!(self.lazy.is_empty() || self.lazy_since.is_some(), "a mark does not wait for ever");
+        assert!(self.size == 0 || !self.submissions.is_empty(), "empty queue with a nonzero size");
+        assert!(self.lazy.is_empty() || self.lazy_since.is_some(), "lazy marks without a deadline");
     }
 
-    /// Takes marks that nobody waits for; true if they are the first that wait.
+    /// Queues lazy marks. Returns true if that starts the lazy timer.
     pub fn submit_lazy(
         &mut self,
         marks: impl IntoIterator<Item = (PartitionKey, u64)>,
@@ -109,13 +108,13 @@ impl<D> JournalQueue<D> {
         first
     }
 
-    /// When lazy marks have waited for long enough, if any wait.
+    /// The deadline for writing the lazy marks, if there are any.
     #[must_use]
     pub fn lazy_due(&self) -> Option<Duration> {
         self.lazy_since.map(|since| since + self.lazy_delay)
     }
 
-    /// Turns the lazy marks into submissions behind all others.
+    /// Moves the lazy marks to the end of the submission queue.
     pub fn queue_lazy(&mut self) {
         self.lazy_since = None;
         let marks = std::mem::take(&mut self.lazy);
@@ -125,14 +124,14 @@ impl<D> JournalQueue<D> {
             .collect();
         for group in records.chunks(MAX_PAYLOAD_SIZE / RECORD_SIZE) {
             let size = payload_size(group);
-            assert!(size <= MAX_PAYLOAD_SIZE, "so many marks fit one write");
+            assert!(size <= MAX_PAYLOAD_SIZE, "lazy marks exceed one frame");
             self.size += size;
             self.submissions.push_back(Submission { records: group.to_vec(), done: None, size });
         }
     }
 
-    /// The submissions to be written next, as many as fit one frame. Lazy marks ride along where
-    /// there is space, and go alone when they are due.
+    /// The submissions to be written next, as many as fit one frame. Lazy marks are included if
+    /// there is space, and are written alone when they are due.
     pub fn poll_group(&mut self, now: Duration) -> Option<Vec<Submission<D>>> {
         let overdue = self.lazy_due().is_some_and(|due| now >= due);
         let company = !self.submissions.is_empty() && self.size < MAX_PAYLOAD_SIZE / 2;
@@ -148,12 +147,12 @@ impl<D> JournalQueue<D> {
             self.size -= next.size;
             group.extend(self.submissions.pop_front());
         }
-        assert!(!group.is_empty() || self.submissions.is_empty(), "what waits fits one write");
+        assert!(!group.is_empty() || self.submissions.is_empty(), "a submission exceeds one frame");
         self.check();
         (!group.is_empty()).then_some(group)
     }
 
-    /// Everything that was submitted and will never be written.
+    /// Removes and returns all queued submissions, when the journal stops.
     pub fn take_all(&mut self) -> impl Iterator<Item = Submission<D>> + use<D> {
         self.size = 0;
         std::mem::take(&mut self.submissions).into_iter()

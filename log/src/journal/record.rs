@@ -1,4 +1,4 @@
-//! What a journal records about a partition, and how a record is written.
+//! Journal records and their encoding.
 //!
 //! ```text
 //! kind 1  promise      key, promised (round, node), accepted (round, node)
@@ -33,7 +33,7 @@ pub struct PersistedPromise {
     pub accepted: Ballot,
 }
 
-/// One fact for the journal. Of several about one partition the last counts.
+/// A journal record. A later record overrides an earlier one of the same kind and partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum JournalRecord {
     /// The partition's replica made a promise.
@@ -43,8 +43,8 @@ pub enum JournalRecord {
         /// The promise.
         vow: PersistedPromise,
     },
-    /// The partition's log was synced up to here. May go back: before a truncation cuts synced
-    /// entries, a lower mark is made durable, or recovery would call the cut corruption.
+    /// Durability mark: the log is synced up to this offset. It may decrease: a lower mark is
+    /// persisted before synced batches are truncated, or recovery would report corruption.
     Mark {
         /// The partition.
         key: PartitionKey,
@@ -58,19 +58,19 @@ pub enum JournalRecord {
         /// First offset that may still be read.
         offset: u64,
     },
-    /// The partition is gone from this node; nothing recorded before counts.
+    /// The partition was removed from this node. Discards all its earlier records.
     Forget {
         /// The partition.
         key: PartitionKey,
     },
     /// The journal was opened; each opening has a higher number.
     Incarnation(u64),
-    /// The journal was closed in order, with every mark in it.
+    /// The journal was closed cleanly, after all marks were written.
     Closed,
 }
 
 impl JournalRecord {
-    /// The partition that the record speaks of, if it speaks of one.
+    /// The partition that the record belongs to, if any.
     #[must_use]
     pub fn key(&self) -> Option<PartitionKey> {
         match self {
@@ -119,7 +119,7 @@ impl JournalRecord {
             | Self::Incarnation(number) => out.extend_from_slice(&number.to_le_bytes()),
             Self::Forget { .. } | Self::Closed => {}
         }
-        assert_eq!(out.len(), end, "a record's size is known before");
+        assert_eq!(out.len(), end, "encoded_size is wrong");
     }
 
     /// Takes one record off the front of `bytes`; `None` when there is none.
@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_kind_survives_and_every_cut_is_noticed() {
+    fn every_record_kind_round_trips_and_truncation_is_detected() {
         let key = PartitionKey { topic: *b"0123456789abcdef", partition: 7 };
         let promise = PersistedPromise {
             promised: Ballot { round: 5, node: 2 },

@@ -1,16 +1,16 @@
-//! Reads a journal's file back: what counts, what was never acknowledged, what is corrupt.
+//! Journal recovery: distinguishes valid frames, unacknowledged torn writes and corruption.
 //!
-//! Writing and syncing alternate, one frame at a time, into zeros that were synced before. From
-//! that follow the rules:
+//! Frames are written into synced, zero-filled space, and each is synced before the next is
+//! written. That gives these rules:
 //!
 //! * An intact frame proves that every frame before it was synced. If one of those is missing, the
-//!   file is corrupt and refused.
-//! * What follows the last intact frame and is no intact frame either is the torn rest of one write
-//!   that nobody was told about: it is wiped. The other reading would be two corrupt copies of the
-//!   very last frame; one corrupt copy is repaired from the other.
-//! * Zeros always follow the last frame. A file that ends before them was cut.
-//! * What is read may be in memory only, and clean there, when the sync before the last process's
-//!   end failed. So the last frame and the zeros after it are written again before anything else.
+//!   file is corrupt and rejected.
+//! * Invalid bytes after the last intact frame are an unacknowledged torn write, and are zeroed.
+//!   They could only be acknowledged data if both copies of the last frame were corrupt; a single
+//!   corrupt copy is repaired from the other.
+//! * Zeros always follow the last frame. A file that ends before them was truncated.
+//! * If the previous process exited after a failed sync, data may exist only in clean pages of the
+//!   page cache. So the last frame and the zeros after it are rewritten before anything else.
 
 use std::ops::Range;
 
@@ -18,14 +18,14 @@ use super::error::JournalOpenError;
 use super::frame::{FORMAT, FRAME_PREFIX_SIZE, FRAMES_START, Frame, Header, HeaderFound};
 use super::state::State;
 
-/// What a file holds.
+/// The result of reading a journal file.
 #[derive(Debug)]
 pub(super) struct Recovered {
     pub(super) header: Header,
     pub(super) state: State,
     /// Where the next frame goes.
     pub(super) position: u64,
-    /// Checksum that the next frame continues.
+    /// Checksum that the next frame chains to.
     pub(super) previous: u32,
     /// Number of the next frame.
     pub(super) sequence: u64,
@@ -33,7 +33,7 @@ pub(super) struct Recovered {
     pub(super) repairs: Vec<Repair>,
     /// An intact copy of the last frame, which may be in memory only.
     pub(super) last: Option<Range<usize>>,
-    /// From the first to the last byte of a torn rest.
+    /// Byte range of a torn write.
     pub(super) torn: Option<Range<u64>>,
 }
 
@@ -47,7 +47,7 @@ pub(super) struct Repair {
 /// Reads a whole file.
 ///
 /// # Errors
-/// All that concern the content, except `Foreign`.
+/// Any error about the file's content, except `Foreign`.
 pub(super) fn recover(file: &[u8]) -> Result<Recovered, JournalOpenError> {
     let (header, corrupt_headers) = match Header::find(file) {
         HeaderFound::Good { header, corrupt_copies } => (header, corrupt_copies),

@@ -1,4 +1,4 @@
-//! What a journal's records add up to.
+//! The state that results from replaying a journal's records.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -6,7 +6,7 @@ use std::collections::btree_map::Entry;
 use super::record::{Ballot, JournalRecord, PersistedPromise};
 use crate::key::PartitionKey;
 
-/// What the journal knows of one partition.
+/// The journal's state of one partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct PartitionDurable {
     /// The last promise, if the replica ever made one.
@@ -18,10 +18,10 @@ pub struct PartitionDurable {
 }
 
 impl PartitionDurable {
-    /// The fewest records that add up to this.
+    /// The minimal records that reproduce this state.
     fn records(&self, key: PartitionKey) -> impl Iterator<Item = JournalRecord> {
         let is_kept = |promise: PersistedPromise| promise.accepted <= promise.promised;
-        assert!(self.vow.is_none_or(is_kept), "what is accepted was promised");
+        assert!(self.vow.is_none_or(is_kept), "accepted ballot above the promised one");
         let promise = self.vow.map(|promise| JournalRecord::Vow { key, vow: promise });
         let start = (self.start > 0).then_some(JournalRecord::Start { key, offset: self.start });
         // Always a mark, so that a partition with nothing else stays known.
@@ -30,24 +30,24 @@ impl PartitionDurable {
     }
 }
 
-/// A record says less than one before it: the caller is wrong, or the file is.
+/// A record that would revert an earlier one: a bug in the caller, or a corrupt file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Regression(pub(super) JournalRecord);
 
 /// The partitions as they were before each change.
 type Undo = Vec<(PartitionKey, Option<PartitionDurable>)>;
 
-/// The sum of all records.
+/// The result of applying all records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct State {
     pub(super) partitions: BTreeMap<PartitionKey, PartitionDurable>,
     pub(super) incarnation: u64,
-    /// Whether the last record says that the journal was closed in order.
+    /// Whether the last record is `Closed`.
     pub(super) closed: bool,
 }
 
 impl State {
-    /// Applies all records, or none when one of them goes back on a promise or an incarnation.
+    /// Applies all records, or none if one of them would lower a promise or the incarnation.
     pub(super) fn apply(&mut self, records: &[JournalRecord]) -> Result<(), Regression> {
         let mut undo = Vec::new();
         let (incarnation, closed) = (self.incarnation, self.closed);
@@ -101,7 +101,7 @@ impl State {
         entry.or_default()
     }
 
-    /// Records that add up to this state, for a rewrite.
+    /// Records that reproduce this state, for a rewrite.
     pub(super) fn records(&self) -> impl Iterator<Item = JournalRecord> {
         let incarnation =
             (self.incarnation > 0).then_some(JournalRecord::Incarnation(self.incarnation));
@@ -137,9 +137,9 @@ mod tests {
     }
 
     #[test]
-    fn a_promise_never_goes_back_and_a_refused_group_leaves_no_trace() {
+    fn group_that_lowers_a_promise_is_rejected_atomically() {
         let mut state = State::default();
-        state.apply(&[JournalRecord::Incarnation(1), promise(3, 2)]).expect("forward");
+        state.apply(&[JournalRecord::Incarnation(1), promise(3, 2)]).expect("no regression");
         let before = state.clone();
         let mark = JournalRecord::Mark { key: key(1), durable_end: 9 };
         let forget = JournalRecord::Forget { key: key(2) };
@@ -147,12 +147,14 @@ mod tests {
             assert_eq!(state.apply(&[mark, promise(5, 5), forget, wrong]), Err(Regression(wrong)));
             assert_eq!(state, before);
         }
-        state.apply(&[promise(3, 3), promise(4, 3)]).expect("forward");
-        state.apply(&[JournalRecord::Forget { key: key(0) }, promise(1, 0)]).expect("a new life");
+        state.apply(&[promise(3, 3), promise(4, 3)]).expect("no regression");
+        state
+            .apply(&[JournalRecord::Forget { key: key(0) }, promise(1, 0)])
+            .expect("forgetting resets the promise");
     }
 
     #[test]
-    fn its_own_records_add_up_to_the_same_state() {
+    fn replaying_a_states_records_reproduces_it() {
         let mut state = State::default();
         let records = [
             JournalRecord::Incarnation(7),
@@ -163,10 +165,10 @@ mod tests {
             JournalRecord::Mark { key: key(2), durable_end: 0 },
             JournalRecord::Forget { key: key(1) },
         ];
-        state.apply(&records).expect("forward");
+        state.apply(&records).expect("no regression");
         let mut copy = State::default();
         let records: Vec<_> = state.records().collect();
-        copy.apply(&records).expect("forward");
+        copy.apply(&records).expect("no regression");
         assert_eq!(copy, state);
         let size: usize = records.iter().map(JournalRecord::encoded_size).sum();
         assert!(size as u64 <= state.live_size());

@@ -20,7 +20,7 @@ use crate::identity::Identity;
 use crate::key::PartitionKey;
 use crate::storage::{Access, File, Storage, read_file, temporary_path};
 
-/// Sizes that tests make small.
+/// Size parameters, which tests reduce.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sizes {
     /// Space is prepared in steps of this many bytes.
@@ -29,13 +29,13 @@ pub(super) struct Sizes {
     pub(super) rewrite_min_size: u64,
 }
 
-/// What a broker uses.
+/// The production values.
 const SIZES: Sizes = Sizes { reserve_step: 256 * 1024, rewrite_min_size: 1 << 20 };
 
 /// A journal is rewritten when it is this many times as long as a rewritten one would be.
 const REWRITE_FACTOR: u64 = 4;
 
-/// That waits for a quiet moment until it has this many times the least size for a rewrite.
+/// A rewrite waits for an idle moment until the file is this many times `rewrite_min_size`.
 const BUSY_FACTOR: u64 = 16;
 
 /// No journal gets longer than this; a longer file is not read into memory.
@@ -46,28 +46,28 @@ const MAX_FILE_SIZE: u64 = 1 << 30;
 pub struct JournalReport {
     /// Number of this opening: greater than that of every earlier one.
     pub incarnation: u64,
-    /// Whether the journal was closed in order the last time, so that every mark is in it.
+    /// Whether the journal was closed cleanly, so that it has every durability mark.
     pub clean: bool,
-    /// Bytes of a torn write that were wiped. No one was told of them.
+    /// Bytes of an unacknowledged torn write that were zeroed.
     pub torn_size: u64,
     /// Corrupt copies that were repaired from the intact ones.
     pub mended_count: u64,
-    /// How far the journal had come before.
+    /// The journal's progress before it was opened.
     pub progress: JournalProgress,
 }
 
-/// How far a journal has come: grows with each write, over every rewrite, restart and crash.
+/// A counter that increases with each journal write, across rewrites, restarts and crashes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct JournalProgress(pub u64);
 
 impl JournalProgress {
-    /// A rewrite begins the next generation and counts from its beginning. Under load that is once
-    /// a second, so that the first form lasts for some months. In the other one each generation has
-    /// fewer numbers, and still more than a file has frames.
+    /// Packs the generation, which each rewrite increments, and the frame sequence number. At one
+    /// rewrite per second, the first layout lasts some months. The second has fewer bits for the
+    /// sequence number, but still enough for the largest file.
     pub(super) fn new(generation: u64, sequence: u64) -> Self {
         const FIRST_FORM: u64 = 1 << 23;
         const LAST_SEQUENCE: u64 = (1 << 28) - 1;
-        const _: () = assert!(FIRST_FORM << 40 == 1 << 63, "one form goes on from the other");
+        const _: () = assert!(FIRST_FORM << 40 == 1 << 63, "the second layout follows the first");
         Self(match generation.checked_sub(FIRST_FORM) {
             None => generation << 40 | sequence,
             Some(more) => 1 << 63 | more << 28 | sequence.min(LAST_SEQUENCE),
@@ -75,8 +75,7 @@ impl JournalProgress {
     }
 }
 
-/// An open journal. After a failed write or sync every method answers
-/// [`JournalError::Failed`].
+/// An open journal. After a failed write or sync every method returns [`JournalError::Failed`].
 #[derive(Debug)]
 pub struct JournalStore {
     storage: Arc<dyn Storage>,
@@ -94,11 +93,10 @@ pub struct JournalStore {
 }
 
 impl JournalStore {
-    /// Creates an empty journal that belongs to `identity`, whole or not at all. Replaces what is
-    /// there.
+    /// Atomically creates an empty journal for `identity`, replacing any existing file.
     ///
     /// # Errors
-    /// Whatever the storage reports.
+    /// Any IO error.
     pub fn create(storage: &dyn Storage, path: &Path, identity: Identity) -> io::Result<()> {
         Self::create_with(storage, path, identity, SIZES)
     }
@@ -116,13 +114,13 @@ impl JournalStore {
     /// Whether a journal is intact and was never opened since it was created.
     ///
     /// # Errors
-    /// Whatever the storage reports.
+    /// Any IO error.
     pub fn is_unused(storage: &dyn Storage, path: &Path) -> io::Result<bool> {
         let content = read_file(storage, path, MAX_FILE_SIZE)?;
         Ok(recover(&content).is_ok_and(|recovered| recovered.state == State::default()))
     }
 
-    /// What a journal holds of each partition, read from outside and left as it is.
+    /// Reads the state of each partition from a journal without modifying the file.
     ///
     /// # Errors
     /// See [`JournalOpenError`].
@@ -133,8 +131,8 @@ impl JournalStore {
         Ok(recover(&read_file(storage, path, MAX_FILE_SIZE)?)?.state.partitions)
     }
 
-    /// Opens an existing journal, wipes what a crash tore, repairs what is corrupt in one copy, and
-    /// notes the new incarnation. Everything it found is durable when it returns.
+    /// Opens an existing journal, zeroes a torn write, repairs corrupt copies, and records the new
+    /// incarnation. Everything it found is durable when it returns.
     ///
     /// # Errors
     /// See [`JournalOpenError`].
@@ -172,7 +170,7 @@ impl JournalStore {
             progress: JournalProgress::new(recovered.header.generation, recovered.sequence),
         };
         if recovered.state.incarnation == 0 {
-            // Never opened before: there is nothing that could be unclean.
+            // A journal that was never opened counts as cleanly closed.
             report.clean = true;
         }
         let mut store = Self {
@@ -192,13 +190,13 @@ impl JournalStore {
         Ok((store, report))
     }
 
-    /// What is known of each partition, everything written so far included.
+    /// The state of each partition, including all records written so far.
     #[must_use]
     pub fn partitions(&self) -> &BTreeMap<PartitionKey, PartitionDurable> {
         &self.state.partitions
     }
 
-    /// How far it has come, durably.
+    /// The journal's current durable progress.
     #[must_use]
     pub fn progress(&self) -> JournalProgress {
         JournalProgress::new(self.header.generation, self.sequence)
@@ -207,15 +205,15 @@ impl JournalStore {
     /// Makes the records durable, all or none.
     ///
     /// # Errors
-    /// See [`JournalError`]; `Failed` is final, after all others the journal is as before.
+    /// See [`JournalError`]. `Failed` is fatal; all other errors leave the journal unchanged.
     pub fn write(&mut self, records: &[JournalRecord]) -> Result<(), JournalError> {
         self.reserve_for(records)?;
         self.admit(records)?;
         self.write_admitted(records)
     }
 
-    /// Makes a group durable in one write, and says of each submission what became of it. One that
-    /// is refused does not hinder the others. A journal that has become very long is rewritten too.
+    /// Makes a group durable in one write, and returns each submission's result. A rejected
+    /// submission does not affect the others. Also rewrites a journal that has become very long.
     pub fn write_group<D>(
         &mut self,
         group: Vec<Submission<D>>,
@@ -241,13 +239,13 @@ impl JournalStore {
             }
         }
         if self.position >= BUSY_FACTOR * self.sizes.rewrite_min_size {
-            // What was written is durable either way. A failure stays, for the caller to see.
+            // The group is durable even if this fails. `failure` reports the error to the caller.
             let _ = self.rewrite_if_outdated();
         }
         results
     }
 
-    /// Why nothing more is written, if that is so.
+    /// The error that stopped the journal, if any.
     #[must_use]
     pub fn failure(&self) -> Option<&JournalError> {
         self.failed.as_ref()
@@ -265,10 +263,10 @@ impl JournalStore {
         self.reserve(2 * (FRAME_PREFIX_SIZE + size) as u64 + FRAME_PREFIX_SIZE as u64)
     }
 
-    /// Checks records against what is known and counts them as known. They must be written next.
+    /// Validates records and applies them to the in-memory state. They must be written next.
     ///
     /// # Errors
-    /// `Regression`; then none of them counts.
+    /// `Regression`, in which case none is applied.
     fn admit(&mut self, records: &[JournalRecord]) -> Result<(), JournalError> {
         self.state
             .apply(records)
@@ -298,8 +296,8 @@ impl JournalStore {
         Ok(())
     }
 
-    /// Makes use of a quiet moment: rewrites a journal that is mostly outdated, and prepares space
-    /// ahead of need. Whether a full disk hindered it shows only when space is needed.
+    /// Idle-time maintenance: rewrites a mostly obsolete journal and preallocates space. A full
+    /// disk is not reported until a write needs the space.
     ///
     /// # Errors
     /// `Failed`.
@@ -311,7 +309,7 @@ impl JournalStore {
         }
     }
 
-    /// Notes that the journal is complete.
+    /// Records a clean shutdown.
     ///
     /// # Errors
     /// As [`JournalStore::write`].
@@ -390,7 +388,7 @@ impl JournalStore {
     }
 
     fn fail(&mut self, error: io::Error) -> JournalError {
-        assert!(self.failed.is_none(), "nothing is tried after a failure");
+        assert!(self.failed.is_none(), "IO was attempted after a failure");
         let failed = JournalError::Failed(Arc::new(error));
         self.failed = Some(failed.clone());
         failed
@@ -401,9 +399,8 @@ pub(super) fn payload_size(records: &[JournalRecord]) -> usize {
     records.iter().map(JournalRecord::encoded_size).sum()
 }
 
-/// Wipes and repairs what recovery found. The last frame, the zeros after it and the file's name
-/// are made durable even where they look so: after a failed sync, memory has what the device has
-/// not.
+/// Zeroes a torn write and repairs corrupt copies. Always rewrites and syncs the last frame and the
+/// zeros after it, and syncs the directory: after a failed sync, they may be only in memory.
 fn repair(
     storage: &dyn Storage,
     path: &Path,
@@ -417,7 +414,7 @@ fn repair(
             "discarding an incomplete write at the end of the journal"
         );
     }
-    // As in `rewrite`: new pages have the file system look up their blocks again.
+    // As in `rewrite`: evicting the pages makes the file system look up their blocks again.
     if !recovered.state.closed {
         file.evict(0..file.size());
     }
@@ -425,7 +422,7 @@ fn repair(
     if let Some(last) = &recovered.last {
         let frame = IoSlice::new(&content[last.clone()]);
         let begin = recovered.position - 2 * last.len() as u64;
-        assert!(begin >= FRAMES_START, "no frame comes over the header");
+        assert!(begin >= FRAMES_START, "a frame overlaps the header");
         file.write_at(&[frame, frame], begin)?;
     }
     for Repair { from, to } in &recovered.repairs {
@@ -451,8 +448,8 @@ struct Fresh {
     sequence: u64,
 }
 
-/// Writes a journal that holds just `state` and puts it in the place of the one at `path`, which
-/// stays as it is when this fails before the rename.
+/// Writes a journal that contains only `state` and renames it to `path`. A failure before the
+/// rename leaves the old file unchanged.
 fn write_fresh(
     storage: &dyn Storage,
     path: &Path,
@@ -472,8 +469,8 @@ fn write_fresh(
     }
     let fresh = written?;
     storage.rename(&temporary, path)?;
-    // From here on the new file may be the one that a crash leaves: nothing but the failure of
-    // the whole journal will do if this sync fails, however full the disk is.
+    // After the rename, a crash may leave either file. So any failure of this sync must be fatal,
+    // even a full disk, and the error kind is erased.
     storage.sync_dir(dir).map_err(|error| io::Error::other(error.to_string()))?;
     Ok(fresh)
 }
@@ -488,7 +485,7 @@ fn write_content(
     assert_eq!(content.len() as u64, FRAMES_START, "the first frame follows the header");
     let mut link = Link { generation: header.generation, previous: header.chain(), sequence: 1 };
     let records: Vec<JournalRecord> = state.records().collect();
-    assert!(payload_size(&records) as u64 <= state.live_size(), "its size is known before");
+    assert!(payload_size(&records) as u64 <= state.live_size(), "live_size is too small");
     // The longest record has 37 bytes.
     for group in records.chunks(MAX_PAYLOAD_SIZE / 37) {
         let (frame, crc) = encode_frame(link, group);

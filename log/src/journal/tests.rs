@@ -1,4 +1,4 @@
-//! The journal against a naive model, over a disk that crashes, tears and lies.
+//! Tests of the journal against a simple model, with crashes and torn, lost or misdirected writes.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -55,7 +55,7 @@ impl Choices {
         (self.0 >> 33) % limit
     }
 
-    /// A group that the model takes.
+    /// A random group of records that is valid for `model`.
     fn group(&mut self, model: &State) -> Vec<JournalRecord> {
         let mut after = model.clone();
         let mut group = Vec::new();
@@ -76,14 +76,14 @@ impl Choices {
                 8 => JournalRecord::Start { key: key(partition), offset: self.below(1000) },
                 _ => JournalRecord::Forget { key: key(partition) },
             };
-            after.apply(&[record]).expect("made to go forward");
+            after.apply(&[record]).expect("a valid group");
             group.push(record);
         }
         group
     }
 }
 
-/// What may be there after a crash: everything acknowledged, and the one group in flight or not.
+/// The valid states after a crash: all acknowledged groups, with or without the one in flight.
 struct Model {
     acked: State,
     in_flight: Option<State>,
@@ -98,10 +98,10 @@ impl Model {
         }
     }
 
-    /// Writes a group and notes how it went; `false` when the journal is done for.
+    /// Writes a group and updates the model. Returns `false` if the journal has failed.
     fn write(&mut self, store: &mut JournalStore, group: &[JournalRecord]) -> bool {
         let mut after = self.acked.clone();
-        after.apply(group).expect("made to go forward");
+        after.apply(group).expect("a valid group");
         match store.write(group) {
             Ok(()) => self.acked = after,
             Err(JournalError::DiskFull) => {}
@@ -115,7 +115,7 @@ impl Model {
     }
 }
 
-/// One life after another: some writes, then the power fails somewhere, also while opening.
+/// Repeatedly opens and writes the journal, with a power loss at a random point, even in recovery.
 fn crash_and_reopen(seed: u64) -> u64 {
     let mut choices = Choices(seed);
     let disk = disk(seed);
@@ -132,7 +132,7 @@ fn crash_and_reopen(seed: u64) -> u64 {
             Ok((mut store, report)) => {
                 assert!(report.incarnation > incarnation, "seed {seed}");
                 incarnation = report.incarnation;
-                assert!(report.progress >= progress, "seed {seed}: it went back");
+                assert!(report.progress >= progress, "seed {seed}: progress decreased");
                 progress = store.progress();
                 assert!(report.progress < progress, "seed {seed}");
                 model.check(store.partitions(), seed);
@@ -153,7 +153,7 @@ fn crash_and_reopen(seed: u64) -> u64 {
         }
         if choices.below(3) == 0 { disk.kill() } else { disk.crash() }
     }
-    // A planned fault may still wait; the last opening is on a healthy machine.
+    // A scheduled fault may still be pending, so the last recovery uses a fork without it.
     let healed = disk.fork(seed);
     let (store, _) = open(&healed).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
     model.check(store.partitions(), seed);
@@ -162,7 +162,7 @@ fn crash_and_reopen(seed: u64) -> u64 {
 }
 
 #[test]
-fn nothing_acked_is_lost_and_nothing_invented_over_crashes() {
+fn crashes_lose_no_acked_record_and_add_none() {
     for seed in 0..2000 {
         crash_and_reopen(seed);
     }
@@ -176,7 +176,7 @@ fn the_same_seed_leaves_the_same_disk() {
     assert_ne!(crash_and_reopen(1), crash_and_reopen(2));
 }
 
-/// A journal of a few groups; the last one is what nothing behind it vouches for.
+/// A journal of a few groups: its bytes, its final state and the state after each prefix.
 fn sample() -> (Vec<u8>, State, Vec<State>) {
     let disk = disk(1);
     let (mut store, _) = open(&disk).expect("healthy");
@@ -187,10 +187,10 @@ fn sample() -> (Vec<u8>, State, Vec<State>) {
         let mut group = choices.group(&state);
         group.push(mark(9, prefixes.len() as u64));
         store.write(&group).expect("healthy");
-        state.apply(&group).expect("made to go forward");
+        state.apply(&group).expect("a valid group");
         prefixes.push(state.clone());
     }
-    (disk.content(path()).expect("there"), state, prefixes)
+    (disk.content(path()).expect("exists"), state, prefixes)
 }
 
 fn open_content(content: &[u8]) -> Result<(JournalStore, JournalReport), JournalOpenError> {
@@ -200,7 +200,7 @@ fn open_content(content: &[u8]) -> Result<(JournalStore, JournalReport), Journal
 }
 
 #[test]
-fn a_journal_cut_anywhere_is_refused_or_complete() {
+fn truncated_journal_is_rejected_or_complete() {
     let (content, state, _) = sample();
     let mut complete = 0;
     for size in 0..content.len() {
@@ -209,13 +209,13 @@ fn a_journal_cut_anywhere_is_refused_or_complete() {
             complete += 1;
         }
     }
-    // Only zeros that no frame used were cut then.
+    // It opens only if the truncation removed nothing but unused zeros.
     let used = content.iter().rposition(|byte| *byte != 0).expect("frames") + 1;
     assert!(complete > 0 && complete < content.len() - used);
 }
 
 #[test]
-fn any_flipped_bit_costs_nothing() {
+fn any_single_flipped_bit_is_repaired() {
     let (content, state, _) = sample();
     let end = content.iter().rposition(|byte| *byte != 0).expect("frames");
     for position in 0..content.len() {
@@ -238,10 +238,10 @@ fn any_flipped_bit_costs_nothing() {
     }
 }
 
-/// A whole sector gone can take both copies of the last group, which then looks like a torn write;
-/// it must never make anything up, nor drop a group that a later one vouches for.
+/// A lost sector can destroy both copies of the last group, which then looks like a torn write.
+/// Recovery must never return unwritten records, or drop a group that an intact one follows.
 #[test]
-fn lost_sectors_are_refused_or_leave_a_prefix() {
+fn lost_sectors_are_rejected_or_leave_a_prefix() {
     let (content, state, prefixes) = sample();
     let mut refused = 0;
     for start in (0..content.len()).step_by(512) {
@@ -254,7 +254,7 @@ fn lost_sectors_are_refused_or_leave_a_prefix() {
                     let known = |prefix: &State| prefix.partitions == *store.partitions();
                     assert!(prefixes.iter().any(known), "sector {start} from {from}");
                     let last = content.iter().rposition(|byte| *byte != 0).expect("frames");
-                    assert!(start + 1024 > last, "sector {start} from {from} is vouched for");
+                    assert!(start + 1024 > last, "sector {start} from {from} is not at the end");
                 }
                 Err(JournalOpenError::Damaged { .. } | JournalOpenError::BadHeader) => refused += 1,
                 Err(error) => panic!("sector {start} from {from}: {error}"),
@@ -265,7 +265,7 @@ fn lost_sectors_are_refused_or_leave_a_prefix() {
 }
 
 #[test]
-fn a_lying_disk_is_found_out_or_leaves_a_prefix() {
+fn lost_and_misdirected_writes_are_detected_or_leave_a_prefix() {
     let (mut refused, mut whole) = (0, 0);
     for seed in 0..500 {
         let disk = disk(seed);
@@ -278,8 +278,8 @@ fn a_lying_disk_is_found_out_or_leaves_a_prefix() {
         let mut choices = Choices(seed);
         for _ in 0..20 {
             let group = choices.group(&state);
-            store.write(&group).expect("the disk says yes");
-            state.apply(&group).expect("made to go forward");
+            store.write(&group).expect("the disk reports success");
+            state.apply(&group).expect("a valid group");
             prefixes.push(state.clone());
         }
         disk.crash();
@@ -287,14 +287,14 @@ fn a_lying_disk_is_found_out_or_leaves_a_prefix() {
         match open(&disk) {
             Ok((store, _)) => {
                 let known = |prefix: &State| prefix.partitions == *store.partitions();
-                assert!(prefixes.iter().any(known), "seed {seed}: something made up");
+                assert!(prefixes.iter().any(known), "seed {seed}: state is not a prefix");
                 whole += u32::from(store.partitions() == &state.partitions);
             }
             Err(JournalOpenError::Damaged { .. } | JournalOpenError::BadHeader) => refused += 1,
             Err(error) => panic!("seed {seed}: {error}"),
         }
     }
-    assert!(refused > 50 && whole > 20, "{refused} refused, {whole} whole: the test is blunt");
+    assert!(refused > 50 && whole > 20, "too few cases: {refused} rejected, {whole} complete");
 }
 
 #[test]
@@ -302,17 +302,17 @@ fn a_failed_sync_is_final() {
     let disk = disk(3);
     let (mut store, _) = open(&disk).expect("healthy");
     store.write(&[promise(0, 1, 0)]).expect("healthy");
-    disk.aim(path(), Fault::SyncError).expect("there");
+    disk.aim(path(), Fault::SyncError).expect("exists");
     assert!(matches!(store.write(&[promise(0, 2, 0)]), Err(JournalError::Failed(_))));
     assert!(matches!(store.write(&[promise(0, 3, 0)]), Err(JournalError::Failed(_))));
     assert!(matches!(store.maintain(), Err(JournalError::Failed(_))));
 }
 
 #[test]
-fn a_full_disk_refuses_growth_only() {
+fn full_disk_rejects_only_writes_beyond_the_preallocated_space() {
     let disk = disk(3);
     let (mut store, _) = open(&disk).expect("healthy");
-    let size = disk.content(path()).expect("there").len() as u64;
+    let size = disk.content(path()).expect("exists").len() as u64;
     disk.set_capacity(Some(size));
     let mut round = 0;
     let error = loop {
@@ -333,7 +333,7 @@ fn a_full_disk_refuses_growth_only() {
 }
 
 #[test]
-fn a_journal_stays_short() {
+fn maintenance_bounds_the_journal_size() {
     let disk = disk(3);
     let (mut store, _) = open(&disk).expect("healthy");
     for round in 1..2000 {
@@ -348,13 +348,13 @@ fn a_journal_stays_short() {
 }
 
 #[test]
-fn a_journal_that_is_never_left_in_peace_does_not_grow_for_ever() {
+fn journal_size_is_bounded_without_idle_maintenance() {
     let disk = disk(3);
     let (mut store, _) = open(&disk).expect("healthy");
     let mut queue = JournalQueue::<()>::new(Duration::ZERO);
     for end in 1..3000 {
         queue.submit(vec![mark(0, end)], None).expect("small");
-        let group = queue.poll_group(Duration::ZERO).expect("something waits");
+        let group = queue.poll_group(Duration::ZERO).expect("a submission is queued");
         assert!(store.write_group(group).iter().all(|(_, result)| result.is_ok()));
         assert!(store.size() < 17 * SIZES.rewrite_min_size, "{} bytes", store.size());
     }
@@ -364,7 +364,7 @@ fn a_journal_that_is_never_left_in_peace_does_not_grow_for_ever() {
 }
 
 #[test]
-fn progress_rises_over_more_rewrites_than_years_bring() {
+fn progress_increases_across_both_layouts() {
     let most = (1 << 28) - 1;
     let places = [(0, 1), (1, 1), (1, most), (2, 1), (8_388_607, 1), (8_388_607, most)];
     let later = [(8_388_608, 1), (8_388_608, most), (8_388_609, 1), (1 << 34, 1)];
@@ -374,13 +374,13 @@ fn progress_rises_over_more_rewrites_than_years_bring() {
 }
 
 #[test]
-fn a_promise_that_goes_back_is_refused_and_harms_nothing() {
+fn lower_promise_is_rejected_and_the_journal_stays_usable() {
     let disk = disk(3);
     let (mut store, _) = open(&disk).expect("healthy");
-    store.write(&[promise(0, 5, 4)]).expect("forward");
+    store.write(&[promise(0, 5, 4)]).expect("no regression");
     let back = store.write(&[mark(1, 3), promise(0, 4, 4)]);
     assert!(matches!(back, Err(JournalError::Regression { key: Some(at) }) if at == key(0)));
-    store.write(&[promise(0, 6, 4)]).expect("forward");
+    store.write(&[promise(0, 6, 4)]).expect("no regression");
     drop(store);
     disk.crash();
     let (store, _) = open(&disk).expect("healthy");
@@ -388,7 +388,7 @@ fn a_promise_that_goes_back_is_refused_and_harms_nothing() {
 }
 
 #[test]
-fn foreign_newer_and_headless_files_are_told_apart() {
+fn foreign_newer_and_headerless_files_get_distinct_errors() {
     let (content, ..) = sample();
     let disk = MemoryStorage::new(0);
     disk.install(path(), &content).expect("the root is there");
@@ -419,10 +419,10 @@ fn foreign_newer_and_headless_files_are_told_apart() {
 }
 
 #[test]
-fn an_orderly_end_shows() {
+fn report_shows_whether_the_last_shutdown_was_clean() {
     let disk = disk(3);
     let (store, report) = open(&disk).expect("healthy");
-    assert!(report.clean, "the first opening has nothing to be unclean about");
+    assert!(report.clean, "a new journal counts as clean");
     store.close().expect("healthy");
     let (mut store, report) = open(&disk).expect("healthy");
     assert!(report.clean);
@@ -432,9 +432,9 @@ fn an_orderly_end_shows() {
     assert!(!disk.exists(Path::new("/journal.tmp")).expect("healthy"));
 }
 
-/// Checksums keep random bytes out; here they are right, and the payload is still anything.
+/// Random bytes would fail the checksum, so these frames have valid checksums and random payloads.
 #[test]
-fn intact_frames_of_any_payload_are_taken_or_refused() {
+fn frames_with_arbitrary_payloads_are_applied_or_rejected() {
     let header = Header { identity: OWNER, generation: 5 };
     let (mut opened, mut refused) = (0, 0);
     for seed in 0..3000 {

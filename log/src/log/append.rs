@@ -1,4 +1,4 @@
-//! Appending batches, and beginning new segments for them.
+//! Appending batches and rolling segments.
 
 use std::io;
 use std::ops::Range;
@@ -46,7 +46,7 @@ impl Log {
         self.reserve_epochs(batches)?;
         let parts = self.place(batches)?;
         let files = self.reserve(&parts)?;
-        assert_eq!(files.len(), parts.len(), "every part is written");
+        assert_eq!(files.len(), parts.len(), "one file for each part");
         for (part, file) in parts.iter().zip(&files) {
             let batches = &batches[part.batches.clone()];
             let ahead = std::mem::take(&mut staged_size);
@@ -70,7 +70,7 @@ impl Log {
         for part in parts {
             self.publish(part, batches);
         }
-        assert_eq!(batches.last().map(Batch::end_offset), Some(self.end()), "all are appended");
+        assert_eq!(batches.last().map(Batch::end_offset), Some(self.end()), "incomplete append");
         self.unsynced.note(batches, self.config.carry_max_size);
         self.check();
         Ok(())
@@ -121,8 +121,9 @@ impl Log {
         Ok(())
     }
 
-    /// After a start the zeros behind the log's end may be in memory only. A batch that reached
-    /// the device before them could be continued there by an old one.
+    /// Syncs the zeros after the log end, which may be only in memory after a startup. Otherwise a
+    /// crash could leave a new batch on the device followed by an old one that seems to continue
+    /// it.
     pub(crate) fn sync_before_first_append(&mut self) -> LogResult<()> {
         if !self.sync_before_append {
             return Ok(());
@@ -165,7 +166,7 @@ impl Log {
         let mut first_timestamp = self.active.first_timestamp();
         for (i, batch) in batches.iter().enumerate() {
             let size = part.segment.size() + part.size;
-            // A batch that is staged has its place.
+            // A staged batch is already assigned to the active segment.
             if size > 0
                 && self.staged_size(batch) == 0
                 && self.must_roll(part.segment.base(), size, first_timestamp, batch)
@@ -186,18 +187,22 @@ impl Log {
             part.size += batch.size() as u64;
         }
         parts.push(part);
-        // An empty active segment takes no part in an append that begins with a roll: none does.
-        assert!(Arc::ptr_eq(&parts[0].segment, &self.active), "an append begins in the active");
+        // The first part is the active segment's, and has no batches if the append starts by
+        // rolling.
+        assert!(
+            Arc::ptr_eq(&parts[0].segment, &self.active),
+            "first part is not the active segment"
+        );
         Ok(parts)
     }
 
     pub(crate) fn create_segment(&self, base: u64) -> io::Result<Arc<Segment>> {
-        assert!(base > self.active.base(), "a segment begins behind the one before");
+        assert!(base > self.active.base(), "new segment must start after the active one");
         let interval = self.config.index_interval_size.get();
         Segment::create(&self.storage, &self.dir, base, interval).map(Arc::new)
     }
 
-    /// Has the log go on in a new segment if the batch, which comes next, would begin one.
+    /// Rolls the active segment if appending `batch` would.
     pub(crate) fn roll_before(&mut self, batch: &Batch) -> LogResult<()> {
         let mut batch = batch.clone();
         batch.stamp(self.end(), batch.leader_epoch());
@@ -213,7 +218,7 @@ impl Log {
 
     /// Opens the parts' files and reserves the space.
     fn reserve(&mut self, parts: &[Part]) -> LogResult<PerSegment<Opened>> {
-        assert!(!self.sync_before_append, "the end of the log is synced first");
+        assert!(!self.sync_before_append, "the log end must be synced first");
         let mut files = PerSegment::new();
         for part in parts {
             let (file, late) = part.segment.reserve(part.size).map_err(|error| {
@@ -235,12 +240,12 @@ impl Log {
         };
         let aged = self.config.segment_ms.is_some_and(|ms| age >= ms);
         let full = size + batch.size() as u64 > u64::from(self.config.segment_size.get());
-        // Kafka's own limit, and that of the index entries.
+        // Relative offsets must fit 32 bits, both in Kafka and in the index entries.
         let far = batch.end_offset() - base > i32::MAX as u64;
         aged || full || far || self.maintenance.roll_wanted
     }
 
-    /// As [`Log::refused`], and the segments that were to take a part are removed.
+    /// Like [`Log::refused`], and also removes the segments that the failed append created.
     pub(crate) fn refused_after_roll<'a>(
         &mut self,
         segments: impl IntoIterator<Item = &'a Arc<Segment>>,
@@ -253,16 +258,15 @@ impl Log {
         }
     }
 
-    /// Removes segments that were created for nothing. One that is there after a crash would stand
-    /// in the way of what was appended before it since: so the removal is durable no later than
-    /// that, by the next sync.
+    /// Removes unused new segments. One that survived a crash would overlap later appends to the
+    /// active segment, so the next sync also syncs the directory.
     fn remove_created<'a>(
         &mut self,
         segments: impl IntoIterator<Item = &'a Arc<Segment>>,
     ) -> LogResult<()> {
         let active = self.active.clone();
         for created in segments.into_iter().filter(|segment| !Arc::ptr_eq(segment, &active)) {
-            assert_eq!(created.size(), 0, "no batch is removed");
+            assert_eq!(created.size(), 0, "removing a segment that has batches");
             let path = created.path();
             self.dir_changes += 1;
             self.storage.remove_file(path).map_err(|error| self.poison(error, path))?;
@@ -270,9 +274,9 @@ impl Log {
         Ok(())
     }
 
-    /// A write failed although its space was reserved. On a full disk (some file systems never
-    /// overwrite in place) what was written is wiped, and the log is as before. `file` is that of
-    /// the active segment, where an append begins.
+    /// Handles a write that failed although its space was reserved, as can happen on a full
+    /// copy-on-write file system. In that case the partial write is zeroed and the log is
+    /// unchanged. `file` belongs to the active segment.
     fn undo_write(&mut self, parts: &[Part], file: &Opened, error: io::Error) -> LogError {
         let path = self.active.path().to_owned();
         if !is_resource_exhausted(&error) {
@@ -288,7 +292,7 @@ impl Log {
 
     pub(crate) fn begin_segment(&mut self, segment: Arc<Segment>) {
         assert_eq!(segment.base(), self.end(), "a segment begins where the one before ends");
-        assert_eq!(segment.size(), 0, "a segment begins without a batch");
+        assert_eq!(segment.size(), 0, "a new segment must be empty");
         self.active.set_sealed(true);
         self.rolled.push(std::mem::replace(&mut self.active, segment.clone()));
         self.shared.push_segment(segment);
@@ -300,7 +304,7 @@ impl Log {
 
     fn publish(&mut self, part: Part, batches: &[Batch]) {
         if !Arc::ptr_eq(&part.segment, &self.active) {
-            assert!(!part.batches.is_empty(), "no segment is begun for nothing");
+            assert!(!part.batches.is_empty(), "rolled without a batch to append");
             self.begin_segment(part.segment.clone());
         }
         let batches = &batches[part.batches];
@@ -319,7 +323,7 @@ impl Log {
         }
         let size = part.segment.size() + part.size;
         part.segment.publish(batches);
-        assert_eq!(part.segment.size(), size, "space was reserved for all");
+        assert_eq!(part.segment.size(), size, "appended size differs from the reserved size");
         self.maintenance.note_appended(part.size);
     }
 }

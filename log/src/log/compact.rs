@@ -1,4 +1,4 @@
-//! What a log has to do with its own compaction: when it is worth it, and what becomes of it.
+//! The log's side of compaction: measuring dirty data, starting a run and applying its results.
 
 use std::sync::Arc;
 
@@ -8,21 +8,21 @@ use crate::log_error::LogResult;
 use crate::mutex::lock;
 use crate::segment::Segment;
 
-/// What a compaction would find.
+/// The amount of clean (already compacted) and dirty data in a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Dirt {
     /// Bytes of segments that were compacted before.
     pub clean_size: u64,
-    /// Bytes of those that can be now.
+    /// Bytes of uncompacted segments that are eligible now.
     pub dirty_size: u64,
-    /// First offset behind them; 0 if there are none.
+    /// End offset of the dirty segments; 0 if there are none.
     pub end: u64,
-    /// The earliest time at which one of them begins, if that is known.
+    /// The earliest first timestamp of the dirty segments, if known.
     pub oldest_ms: Option<i64>,
 }
 
 impl Dirt {
-    /// The dirty share of what could be compacted.
+    /// The dirty ratio: dirty bytes divided by clean plus dirty bytes.
     pub fn ratio(&self) -> f64 {
         let total = self.clean_size + self.dirty_size;
         if total == 0 { 0.0 } else { self.dirty_size as f64 / total as f64 }
@@ -35,28 +35,27 @@ impl Log {
         self.progress.get().compacted_end
     }
 
-    /// When the last compaction that went through was begun, in ms since 1970.
+    /// Start time of the last completed compaction, in ms since 1970.
     pub fn compacted_ms(&self) -> Option<i64> {
         let progress = self.progress.get();
         (progress.compacted_end > 0).then_some(progress.time_ms)
     }
 
-    /// What there is to compact below `upto`; with `newest_ms`, as far as no record is newer than
-    /// that. Records without a timestamp are as old as their file. The active segment takes no
-    /// part.
+    /// Measures the sealed segments below `upto`, stopping at the first dirty one with a record
+    /// newer than `newest_ms`. Without timestamps, the file's modification time is used.
     pub fn dirt(&self, upto: u64, newest_ms: Option<i64>) -> Dirt {
         let (compacted_end, limit) = (self.compacted_end(), upto.min(self.segment_synced_end));
         let segments = self.shared.segments();
         let mut dirt = Dirt::default();
         for segment in segments.iter().take_while(|s| s.is_sealed() && s.end() <= limit) {
             if segment.end() <= compacted_end {
-                assert_eq!(dirt.dirty_size, 0, "a log is compacted from its beginning on");
+                assert_eq!(dirt.dirty_size, 0, "clean segment after a dirty one");
                 dirt.clean_size += segment.size();
             } else if newest_ms.is_some() && self.newest_ms(segment) > newest_ms {
                 break;
             } else {
                 let first_ms = segment.first_timestamp().filter(|time| *time >= 0);
-                // Files are written in order: the oldest alone is asked for its time.
+                // Files are written in order, so only the oldest one's modification time is read.
                 let first_ms = first_ms.or(dirt.oldest_ms).or_else(|| self.newest_ms(segment));
                 dirt.oldest_ms = dirt.oldest_ms.into_iter().chain(first_ms).min();
                 dirt.dirty_size += segment.size();
@@ -82,9 +81,9 @@ impl Log {
         age_ms.unwrap_or(0).max(self.maintenance.age_ms(self.active.base()))
     }
 
-    /// Begins to write all segments again that begin before `upto`; `None` if that has to wait: for
-    /// more to be decided than `decided_end`, for syncs, or for a new active segment. Transaction
-    /// markers before `removed_end` may go then.
+    /// Starts to compact all segments that begin before `upto`. Returns `None` if it has to wait
+    /// for `decided_end` to advance, for a sync or for a roll. The compaction may remove
+    /// transaction markers before `removed_end`.
     ///
     /// # Errors
     /// [`LogError::Io`](crate::LogError::Io) poisons the log. With
@@ -96,8 +95,8 @@ impl Log {
         decided_end: u64,
         removed_end: u64,
     ) -> LogResult<Option<Compaction>> {
-        assert!(!self.is_compacting, "one compaction is out at a time");
-        assert!(removed_end <= self.compacted_end(), "a marker outlives what it is about");
+        assert!(!self.is_compacting, "a compaction is already in progress");
+        assert!(removed_end <= self.compacted_end(), "a marker must outlive its records");
         self.refuse_if_poisoned()?;
         if self.active.base() < upto {
             self.roll_soon()?;
@@ -111,15 +110,15 @@ impl Log {
         let first = sources.first().map_or(0, |segment| segment.base());
         let end = sources.last().map_or(0, |segment| segment.end());
         let is_corrupt = self.corrupt.iter().any(|range| range.start < upto);
-        // An old segment's index and footer must not come to be written over the new one's.
+        // A pending seal of an old segment must not overwrite the new segment's index and footer.
         let awaits_seal = self.maintenance.seals_before(upto)
             || self.rolled.iter().any(|segment| segment.base() < upto);
         if count == 0 || is_corrupt || awaits_seal || !sources.iter().all(is_ready) {
             return Ok(None);
         }
         let follows = |pair: &[Arc<Segment>]| pair[0].end() == pair[1].base();
-        debug_assert!(sources.windows(2).all(follows), "nothing is missing in between");
-        // Readers are told of aborted transactions only as long as their markers are there.
+        debug_assert!(sources.windows(2).all(follows), "gap between source segments");
+        // Aborted transactions are reported to readers only while their markers exist.
         self.shared.transactions_mut().trim(removed_end);
         self.is_compacting = true;
         Ok(Some(Compaction {
@@ -141,33 +140,33 @@ impl Log {
         }))
     }
 
-    /// Takes in what a step of the compaction did.
+    /// Applies the result of one compaction step.
     pub fn handle_compacted(&mut self, compaction: &mut Compaction) {
         let is_own = Arc::ptr_eq(&self.rewritten, &compaction.rewritten);
-        assert!(self.is_compacting && is_own, "only the compaction that is out comes back");
+        assert!(self.is_compacting && is_own, "not the compaction in progress");
         self.take_rewritten();
     }
 
-    /// Has the segments that a compaction wrote take the place of the old ones.
+    /// Replaces the old segments in the segment list with those that the compaction wrote.
     pub(crate) fn take_rewritten(&mut self) {
         let rewritten = std::mem::take(&mut *lock(&self.rewritten));
         for Rewritten { old, new } in rewritten {
-            assert!(new.is_sealed(), "what takes the place of sealed segments is sealed");
+            assert!(new.is_sealed(), "a compacted segment must be sealed");
             let mut segments = Vec::clone(&self.shared.segments());
             let at = segments.iter().position(|segment| Arc::ptr_eq(segment, &old[0]));
-            // A log that has begun again since holds neither.
+            // If the log was restarted in the meantime, it has neither the old nor the new ones.
             let Some(at) = at else { continue };
             let replaced = segments.splice(at..at + old.len(), [new]);
-            assert!(replaced.zip(&old).all(|(a, b)| Arc::ptr_eq(&a, b)), "they lay side by side");
+            assert!(replaced.zip(&old).all(|(a, b)| Arc::ptr_eq(&a, b)), "sources not adjacent");
             self.shared.set_segments(segments);
             old.iter().for_each(|segment| segment.note_dropped());
             self.check_segments();
         }
     }
 
-    /// The compaction that was out is over, however it ended.
+    /// Ends the compaction in progress, whether or not it succeeded.
     pub fn end_compaction(&mut self) {
-        assert!(self.is_compacting, "a compaction ends once");
+        assert!(self.is_compacting, "no compaction is in progress");
         self.take_rewritten();
         self.is_compacting = false;
         self.drop_segments_before(self.start());

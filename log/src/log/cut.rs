@@ -19,8 +19,8 @@ impl Log {
     /// Drops all batches at or beyond `end`, which must be a batch boundary, and makes that durable
     /// before it returns: no later crash brings them back. Afterwards all that is left is durable.
     ///
-    /// The caller has made a mark at or below `end` durable in the journal *before*; see the
-    /// module's page. A sync that is out comes to nothing.
+    /// The caller must *first* persist a durability mark at or below `end`; see the module
+    /// documentation. The results of syncs in flight are ignored.
     ///
     /// # Errors
     /// [`LogError::OutOfRange`] and [`LogError::InsideBatch`] change nothing; all others poison the
@@ -36,10 +36,10 @@ impl Log {
         }
         let fence = self.fence.clone();
         let mut generation = lock_for_sync(&fence);
-        // From here on no compaction replaces a segment, and those that it has are known.
+        // The fence blocks further replacements by a compaction. Apply the completed ones.
         self.take_rewritten();
         let segments = self.shared.segments();
-        // One that begins at the end stays, empty: those before are as they were.
+        // A segment that starts at `end` is kept, empty, so that the earlier ones stay sealed.
         let at = segments.partition_point(|s| s.base() <= end).saturating_sub(1);
         let extent = extent_until(&segments[at], end)?;
         *generation += 1;
@@ -50,11 +50,11 @@ impl Log {
         let cut = self.cut_behind(&segments[..=at], &segments[at + 1..], extent);
         self.shared.note_truncation();
         let done = cut.and_then(|()| self.rebuild_producers());
-        // Where it ended midway, only opening the log again finds out what it is now.
+        // After a partial failure, only recovery can determine the state of the log.
         self.poisoned = done.is_err();
         done?;
-        assert_eq!(self.end(), end, "a log ends where it was cut");
-        assert_eq!(self.segment_synced_end, end, "what a cut leaves is durable");
+        assert_eq!(self.end(), end, "wrong log end after a truncation");
+        assert_eq!(self.segment_synced_end, end, "unsynced batches after a truncation");
         self.check_segments();
         self.check();
         Ok(())
@@ -69,12 +69,12 @@ impl Log {
         fn io(segment: &Segment) -> impl FnOnce(std::io::Error) -> LogError {
             LogError::io(segment.path())
         }
-        let Some((last, sealed)) = kept.split_last() else { unreachable!("the first one stays") };
-        assert!(cut.first().is_none_or(|s| s.base() >= extent.end), "only what lies behind is cut");
+        let Some((last, sealed)) = kept.split_last() else { unreachable!("no segment is kept") };
+        assert!(cut.first().is_none_or(|s| s.base() >= extent.end), "removing a needed segment");
         self.shared.set_segments(kept.to_vec());
         self.active = last.clone();
         self.maintenance.retain_seals(|s| sealed.iter().any(|kept| Arc::ptr_eq(kept, s)));
-        // A footer vouches for the bytes of its segment: it is durably gone before they are.
+        // The footer describes the segment's bytes, so remove it durably before changing them.
         last.index.truncate(extent.end).map_err(io(last))?;
         cut.iter().for_each(|segment| segment.note_dropped());
         // The newest first: a crash midway leaves a log without a gap.
@@ -83,13 +83,13 @@ impl Log {
             remove_if_there(&*self.storage, segment.path()).map_err(io(segment))?;
         }
         self.snapshots.truncate(extent.end).map_err(LogError::io(&self.dir))?;
-        // What comes in its place may not be compacted.
+        // Batches that are appended at these offsets later may be uncompacted.
         self.progress.change(|it| it.compacted_end = it.compacted_end.min(extent.end))?;
         self.storage.sync_dir(&self.dir).map_err(LogError::io(&self.dir))?;
         let file = last.file().map_err(io(last))?;
         last.set_sealed(false);
-        // Behind a faulty tail nobody knows how far old batches reach. After any corruption the
-        // mark may stay, and a repair must not find an old header below it to go by.
+        // After a faulty tail, the extent of the old batches is unknown. After any corruption the
+        // mark may remain, and a repair must not use a stale header below it. So zero all the rest.
         let old_size = if self.corrupt.is_empty() { last.size() } else { file.size() };
         last.set_extent(extent, file.size());
         last.wipe(extent.size..old_size.max(extent.size)).map_err(io(last))?;
@@ -123,7 +123,7 @@ impl Log {
         *lock_for_sync(&self.fence) = self.maintenance.generation;
     }
 
-    /// Everything up to the new end is durable, and nothing is in progress.
+    /// Resets the sync state after a truncation or restart: the log is durable up to `end`.
     fn note_cut(&mut self, end: u64) {
         self.segment_synced_end = end;
         self.durable_end = end;
@@ -136,8 +136,8 @@ impl Log {
     /// Moves the log's start up to `new_start`; it may lie inside a batch. Segments that end before
     /// it are removed in the background. A lower start than the present one is ignored.
     ///
-    /// That is durable when it returns, except on a full disk: there segments give their space back
-    /// first, and if none goes, a later start of the log knows of it only by the owner.
+    /// The new start is durable on return, except on a full disk. There it is stored after segments
+    /// have been removed; if none is removed, the owner has to trim again after a restart.
     ///
     /// # Errors
     /// [`LogError::OutOfRange`] if `new_start` lies beyond the durable end; [`LogError::Io`]
@@ -171,7 +171,7 @@ impl Log {
         Ok(())
     }
 
-    /// As [`Log::trim`], but a background job makes it durable.
+    /// Like [`Log::trim`], but a background job makes it durable.
     ///
     /// # Panics
     /// If `new_start` lies before the start or beyond the segment-synced end.
@@ -187,14 +187,13 @@ impl Log {
             || self.shared.segments().binary_search_by_key(&offset, |it| it.base()).is_ok()
     }
 
-    /// Forgets the aborted transactions that no reader can come to any more: those before the
-    /// durable start, for a later one may be forgotten itself.
+    /// Drops the aborted transactions before the durable log start offset. The in-memory start is
+    /// not used, because a crash may revert it.
     pub(crate) fn trim_transactions(&self) {
         self.shared.transactions_mut().trim(self.start_file.get());
     }
 
-    /// Makes durable what batches before the first segment, which is to be at `first`, tell of
-    /// producers.
+    /// Persists the producer state from the batches before `first`, the new first segment's base.
     fn inherit_at(&mut self, first: u64) -> LogResult<()> {
         let image = self.producers.image_at(first, snapshots::MAX_SIZE as usize);
         let path = self.dir.clone();
@@ -206,7 +205,7 @@ impl Log {
     pub(crate) fn drop_segments_before(&mut self, new_start: u64) {
         assert!(
             new_start >= self.start() && new_start <= self.segment_synced_end,
-            "the start is synced to the segments"
+            "new start is outside the synced log"
         );
         let segments = self.shared.segments();
         let sealed = &segments[..segments.len() - 1];
@@ -214,7 +213,7 @@ impl Log {
         self.shared.set_start(new_start);
         segments[dropped].deleted_end.store(new_start, Ordering::Relaxed);
         self.corrupt.retain(|range| range.end > new_start);
-        // What is being compacted goes when that is over.
+        // During a compaction, segments are dropped only when it ends.
         if dropped == 0 || self.is_compacting {
             return;
         }
@@ -228,10 +227,10 @@ impl Log {
         self.check_segments();
     }
 
-    /// Drops everything and goes on, empty, at `offset`, durably: for a replica whose end lies
-    /// before the leader's start. `producers` is what the leader remembers of those before, as
-    /// [`ProducerStates::image_at`](crate::producers::ProducerStates::image_at) gives it; all
-    /// others are forgotten.
+    /// Durably replaces the log with an empty one that starts at `offset`, for a replica whose end
+    /// lies before the leader's start. `producers` is the leader's producer state before `offset`,
+    /// as [`ProducerStates::image_at`](crate::producers::ProducerStates::image_at) encodes it; it
+    /// replaces the local state.
     ///
     /// # Errors
     /// [`LogError::OutOfRange`] if `offset` lies before the log's end; [`LogError::Shortage`]
@@ -246,7 +245,7 @@ impl Log {
         self.is_blank = false;
         let inherited = ProducerStates::decode(producers).filter(|it| it.offset == offset);
         if inherited.is_some() {
-            // Durable before the new start is: nobody sends it again to a log that begins there.
+            // Persist it before the new start: it is not sent again once the log starts there.
             let path = self.dir.clone();
             let written = self.snapshots.inherit(offset, producers);
             written.map_err(|error| self.refused(error, &path))?;
@@ -263,18 +262,14 @@ impl Log {
         let begun = self.begin_empty(offset);
         self.poisoned = begun.is_err();
         begun?;
-        assert_eq!(
-            (self.start(), self.end()),
-            (offset, offset),
-            "a log that begins again is empty"
-        );
+        assert_eq!((self.start(), self.end()), (offset, offset), "a restarted log must be empty");
         self.check_segments();
         self.check();
         Ok(())
     }
 
     fn begin_empty(&mut self, offset: u64) -> LogResult<()> {
-        assert!(offset >= self.end(), "no old segment takes the place of the new one");
+        assert!(offset >= self.end(), "restart offset before the log end");
         let old = self.shared.segments();
         let reuse = self.active.base() == offset && self.active.size() == 0;
         let active = if reuse {
@@ -288,7 +283,7 @@ impl Log {
         let path = self.epochs_file.path().to_owned();
         self.epochs_file.replace(&self.epochs).map_err(LogError::io(&path))?;
         self.stored_epoch_count = 0;
-        // What was inherited is kept; else one at this very offset would be of the old content.
+        // Keep the leader's snapshot at `offset`. Without one, any snapshot there is stale.
         let kept_from = if self.producers.is_empty() { offset + 1 } else { offset };
         self.snapshots.restart(kept_from).map_err(LogError::io(&self.dir))?;
         self.storage.sync_dir(&self.dir).map_err(LogError::io(&self.dir))?;
@@ -311,11 +306,11 @@ impl Log {
     }
 }
 
-/// What the segment is when it ends at `end`.
+/// Computes the extent that the segment would have if it were truncated at `end`.
 pub(super) fn extent_until(segment: &Segment, end: u64) -> LogResult<SegmentExtent> {
     let io = |error| LogError::Io { path: segment.path().to_owned(), source: error };
     let first_timestamp = segment.first_timestamp().filter(|_| end > segment.base());
-    // An index is a hint: where the last batch ends that stays, its own header tells.
+    // The index is only a hint, so the end position comes from the last kept batch's header.
     let entry = end.checked_sub(1).and_then(|last| segment.index.find_offset(last));
     let (offset, position, mut max_timestamp) = entry.map_or((segment.base(), 0, -1), |e| {
         let offset = segment.base() + u64::from(e.offset_delta);

@@ -21,14 +21,14 @@ use crate::storage::Storage;
 use crate::view::{LogView, Shared};
 
 /// A [`Log`] that can be [unloaded](LazyLog::unload) while it is blank. The methods here leave it
-/// so, and any other use loads it again. Its views stay valid throughout.
+/// unloaded, and any other use loads it again. Its views stay valid throughout.
 #[derive(Debug)]
 pub struct LazyLog {
     log: OnceLock<Box<Log>>,
     unloaded: Option<Box<Unloaded>>,
 }
 
-/// All that remains of a blank log.
+/// The state that an unloaded log keeps.
 #[derive(Debug)]
 struct Unloaded {
     storage: Arc<dyn Storage>,
@@ -38,7 +38,7 @@ struct Unloaded {
 }
 
 impl LazyLog {
-    /// As [`Log::open`] with a mark of 0, but without IO. [`Log::is_blank`] must hold for `dir`.
+    /// Like [`Log::open`] with a mark of 0, but without IO. [`Log::is_blank`] must hold for `dir`.
     pub fn open_blank(storage: Arc<dyn Storage>, dir: PathBuf, config: LogConfig) -> LazyLog {
         let unloaded = Unloaded { storage, dir, config, shared: Arc::new(Shared::blank()) };
         LazyLog { log: OnceLock::new(), unloaded: Some(Box::new(unloaded)) }
@@ -203,7 +203,7 @@ impl Log {
             unsynced: Unsynced::from(0),
             staged: None,
             rolled: Vec::new(),
-            // The first sync covers the names of its files.
+            // The first sync also syncs the directory.
             dir_changes: 1,
             durable_dir_changes: 0,
             syncs: Vec::new(),

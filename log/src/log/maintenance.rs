@@ -16,26 +16,26 @@ use crate::segment::{PREPARE_CHUNK_SIZE, PREPARE_UNIT, Segment};
 use crate::snapshots::{self, NewSnapshot};
 
 /// A snapshot of the producer states is taken after this many bytes of batches, so that a restart
-/// walks little more than this.
+/// scans little more than this.
 const SNAPSHOT_INTERVAL_SIZE: u64 = 4 << 20;
-/// … or after this many times the size of the last snapshot, if that is more.
+/// The snapshot interval is at least this many times the estimated snapshot size.
 const SNAPSHOT_COST_FACTOR: u64 = 32;
 /// The interval for further snapshots before the next tick. Each one creates and deletes a file.
 const BUSY_SNAPSHOT_INTERVAL_SIZE: u64 = 16 << 20;
-/// About how large a snapshot is per producer, bytes.
+/// Approximate snapshot size per producer, in bytes.
 const SNAPSHOT_PRODUCER_SIZE: u64 = 160;
 
-/// From this size of a sync on, in bytes, preparing space costs more than it saves: the device
-/// writes everything twice, to spare each sync the file's growth.
+/// Sync size in bytes from which zero-filling ahead costs more than it saves: it spares each sync a
+/// file size update, but doubles the bytes written.
 const BULK_SYNC_SIZE: u64 = 64 << 10;
 /// The same without a WAL, which is turned off to save writes: a full batch of the Java client.
 const BULK_SYNC_SIZE_WITHOUT_WAL: u64 = 15 << 10;
 
-/// Where nobody reads a log, its page cache is given back in pieces of this many bytes, smaller
-/// ones if segments are small. One piece stays: who reads it next was not far behind.
+/// Unit in bytes in which a log without readers is evicted from the page cache; less for small
+/// segments. The newest unit stays cached for a reader that is slightly behind.
 const EVICTION_SIZE: u64 = 8 << 20;
 
-/// What the background has to do, is doing, or could not do.
+/// The state of a log's background jobs: pending, in flight or deferred.
 #[derive(Debug)]
 pub(crate) struct Maintenance {
     pub(crate) loan: Option<Loan>,
@@ -54,7 +54,7 @@ pub(crate) struct Maintenance {
     /// How far ahead of the writer space is prepared, bytes.
     step: u32,
     prepared_since_tick: bool,
-    /// Bytes appended since a sync was polled, and how many a sync has to cover on average lately.
+    /// Bytes appended since a sync was polled. `sync_size` is the moving average per sync.
     unsynced_size: u64,
     sync_size: u64,
     /// A sync has ended since the last append.
@@ -65,9 +65,9 @@ pub(crate) struct Maintenance {
     begun: Option<(u64, u64)>,
     /// The next append begins a new segment.
     pub(crate) roll_wanted: bool,
-    /// A resource was exhausted: nothing that can wait is tried before the next tick.
+    /// A resource was exhausted, so deferrable jobs wait for the next tick.
     pub(crate) short: bool,
-    /// The same of the last sync, which could not begin.
+    /// The last sync could not start for lack of a resource, and is retried after the next tick.
     pub(crate) sync_waits: bool,
     appended_since_snapshot: u64,
     snapshot_wanted: bool,
@@ -77,8 +77,7 @@ pub(crate) struct Maintenance {
     /// The last sync was done by the WAL.
     pub(crate) used_wal: bool,
     segment_sync_wanted: bool,
-    /// Up to where the segment sync in progress reaches and what it covers, unless a cut came in
-    /// between.
+    /// End offset and coverage of the segment sync in flight. Cleared by a truncation.
     segment_sync: Option<(u64, Covered)>,
 }
 
@@ -139,7 +138,7 @@ impl Maintenance {
         self.is_after_sync = false;
     }
 
-    /// A sync begins that covers everything appended.
+    /// Updates the average sync size when a sync starts.
     pub(crate) fn note_sync(&mut self) {
         self.sync_size = (3 * self.sync_size + std::mem::take(&mut self.unsynced_size)) / 4;
     }
@@ -150,7 +149,7 @@ impl Maintenance {
         self.is_after_sync = true;
     }
 
-    /// A cut changed what the segment sync in progress means.
+    /// Discards the pending segment sync, whose end offset a truncation has invalidated.
     pub(crate) fn forget_segment_sync(&mut self) {
         self.segment_sync_wanted = false;
         self.segment_sync = None;
@@ -164,8 +163,8 @@ impl Maintenance {
         }
     }
 
-    /// Behind the WAL, space is allocated up to multiples of this. That writes no zeros, so a busy
-    /// log reaches further ahead.
+    /// Allocation unit for a log that uses the WAL. Allocating writes no zeros, so a busy log can
+    /// allocate further ahead.
     pub(crate) fn allocation_step(&self) -> u64 {
         let step = u64::from(self.step).next_multiple_of(PREPARE_UNIT);
         if step < BULK_SYNC_SIZE { step } else { 4 * step }
@@ -175,7 +174,7 @@ impl Maintenance {
         self.step = self.step.saturating_mul(2).min(max_step(config)).max(PREPARE_UNIT as u32);
     }
 
-    /// Segments that a truncation removed or reopened are not sealed.
+    /// Drops the queued seals of segments that were removed or reopened.
     pub(crate) fn retain_seals(&mut self, keep: impl Fn(&Arc<Segment>) -> bool) {
         self.seals.retain(keep);
     }
@@ -188,8 +187,8 @@ impl Maintenance {
 
     pub(crate) fn check(&self, durable_end: u64) {
         let Some((end, _)) = &self.segment_sync else { return };
-        assert!(*end <= durable_end, "a segment sync covers only what is durable");
-        assert!(!self.is_idle(WorkKind::SegmentSync), "a segment sync has a job");
+        assert!(*end <= durable_end, "segment sync beyond the durable end");
+        assert!(!self.is_idle(WorkKind::SegmentSync), "segment sync without a job");
     }
 
     fn is_idle(&self, kind: WorkKind) -> bool {
@@ -223,24 +222,24 @@ impl Log {
             .or_else(|| self.next_eviction())
             .or_else(|| self.next_snapshot())
             .or_else(|| self.next_scrub())?;
-        assert!(self.maintenance.is_idle(work.kind()), "one job of a kind is out at a time");
+        assert!(self.maintenance.is_idle(work.kind()), "a job of this kind is already in flight");
         self.maintenance.in_flight.push(work.kind());
         Some(BackgroundJob(work))
     }
 
-    /// Takes in what a background job did.
+    /// Applies the result of a background job.
     ///
     /// # Errors
-    /// [`LogError::Io`] if the device failed: the log is poisoned. A full disk is no error here,
-    /// and corrupt batches that the job found are told by [`Log::corrupt`].
+    /// [`LogError::Io`] if the device failed: the log is poisoned. A full disk is not an error
+    /// here, and corrupt batches that the job found are reported by [`Log::corrupt`].
     pub fn handle_background(&mut self, done: BackgroundDone) -> LogResult<()> {
         let at = self.maintenance.in_flight.iter().position(|k| *k == done.kind);
-        assert!(at.is_some(), "only a job that is out comes back");
+        assert!(at.is_some(), "no job of this kind is in flight");
         if let Some(at) = at {
             self.maintenance.in_flight.swap_remove(at);
         }
         match done.result {
-            // It means nothing to a log that a cut has left in pieces.
+            // Ignore a segment sync if a failed truncation has left the log inconsistent.
             Ok(()) if done.kind == WorkKind::SegmentSync && !self.poisoned => {
                 if let Some((end, covered)) = self.maintenance.segment_sync.take() {
                     self.note_segments_synced(end, &covered);
@@ -279,30 +278,30 @@ impl Log {
     }
 
     pub(crate) fn note_corrupt(&mut self, offsets: Range<u64>) {
-        assert!(offsets.start <= offsets.end, "corruption does not end before it begins");
+        assert!(offsets.start <= offsets.end, "corrupt range is reversed");
         if !self.corrupt.contains(&offsets) {
             self.corrupt.push(offsets);
         }
     }
 
-    /// Takes in what readers found corrupt.
+    /// Collects the corrupt ranges that readers have reported.
     pub(crate) fn collect_corruption_reports(&mut self) {
         for offsets in self.shared.take_corruption() {
             self.note_corrupt(offsets);
         }
     }
 
-    /// Forgets what producers wrote before an offset, because their ids are another cluster's. What
-    /// was aborted stays known.
+    /// Drops the producer state from before `offset`, where producer ids belong to another cluster.
+    /// Aborted transactions are kept.
     pub fn forget_producers_before(&mut self, offset: u64) {
         let mut transactions = self.shared.transactions_mut();
         transactions.forget_markers_before(offset);
         self.producers.forget_before(offset, |id| transactions.last_marker(id).is_some());
     }
 
-    /// Lets time pass: hears what readers found corrupt, forgets expired producers, prepares less
-    /// space for a partition that is written less, and leaves a scarce descriptor to others.
-    /// `now_ms` is the process's own time, which begins anywhere and never jumps.
+    /// Periodic maintenance: collects corruption reports, expires producers, reduces preallocation
+    /// for a quiet partition, and lets an idle file close. `now_ms` is monotonic time with an
+    /// arbitrary origin.
     pub fn tick(&mut self, now_ms: u64) {
         self.collect_corruption_reports();
         let transactions = self.shared.transactions();
@@ -332,14 +331,14 @@ impl Log {
         }
     }
 
-    /// Whether all that the log holds of a range can be read, and is what was written. Blocks;
-    /// reads by copy, so that a bad sector is an answer and not a signal.
+    /// Whether the log's batches in `range` are readable and intact. Blocks. It does not use the
+    /// memory map, so that a bad sector causes an error instead of a signal.
     pub fn is_intact(&self, range: &Range<u64>) -> bool {
         self.first_corrupt(range).is_none()
     }
 
-    /// Checks a range as [`Log::is_intact`] does. From its first corrupt batch on it is
-    /// [corrupt](Log::corrupt).
+    /// Checks a range as [`Log::is_intact`] does. From its first corrupt batch on, the range is
+    /// marked [corrupt](Log::corrupt).
     pub fn verify(&mut self, range: &Range<u64>) {
         if let Some(first) = self.first_corrupt(range) {
             self.note_corrupt(first..range.end);
@@ -351,9 +350,8 @@ impl Log {
         segments.iter().find_map(|segment| seal::first_corrupt(segment, range, &self.epochs))
     }
 
-    /// Asks for a check of the next segment, from the oldest to the newest and again from the
-    /// oldest, as a background job. Corruption shows itself in [`Log::corrupt`]. `false`: the log
-    /// is empty.
+    /// Schedules a background scrub of the next segment, cycling from the oldest to the newest.
+    /// [`Log::corrupt`] reports the findings. Returns `false` if the log is empty.
     pub fn scrub_next(&mut self) -> bool {
         let segments = self.shared.segments();
         let filled = || segments.iter().filter(|segment| segment.size() > 0);
@@ -365,7 +363,7 @@ impl Log {
         self.maintenance.scrub.is_some()
     }
 
-    /// Asks for a sync, as a background job, of what is durable only in the WAL.
+    /// Schedules a background sync of the segments whose batches are durable only in the WAL.
     pub fn want_segment_sync(&mut self) {
         self.maintenance.segment_sync_wanted = true;
     }
@@ -384,9 +382,9 @@ impl Log {
         Some(Work::SegmentSync(files))
     }
 
-    /// Says whether somebody is likely to read what is appended from now on. What nobody reads does
-    /// not stay in memory: the system then writes into pages that it has at hand, rather than to
-    /// look for others and to take them from logs that are read.
+    /// Sets whether new batches are likely to be read. If not, they are evicted from the page
+    /// cache, so that the kernel reuses their pages instead of reclaiming those of logs with
+    /// readers.
     pub fn set_has_readers(&mut self, has_readers: bool) {
         self.maintenance.has_readers = has_readers;
     }
@@ -395,7 +393,7 @@ impl Log {
         let size = self.active.synced_size();
         let piece = EVICTION_SIZE.min(u64::from(self.config.segment_size.get()) / 8).max(1);
         let end = size.saturating_sub(piece) / piece * piece;
-        // Until corruption is repaired, the same would be found again at once.
+        // Skip a corrupt log: until it is repaired, each job would find the same corruption.
         if self.maintenance.has_readers
             || !self.corrupt.is_empty()
             || end <= self.active.evicted_end()
@@ -439,7 +437,10 @@ impl Log {
         self.maintenance.removing_count = paths.len();
         let segments = self.shared.segments();
         let lies_before = |path: &PathBuf| path.as_path() < segments[0].path();
-        assert!(paths.last().is_none_or(lies_before), "no file is removed that the log holds");
+        assert!(
+            paths.last().is_none_or(lies_before),
+            "removing a segment that is still in the log"
+        );
         let first = segments[0].base();
         let work = Work::Remove {
             storage: self.storage.clone(),
@@ -458,7 +459,7 @@ impl Log {
 
     fn next_preparation(&mut self) -> Option<Work> {
         if self.faulty.is_some() {
-            // Acknowledged batches lie behind the end, not free space.
+            // The space after the log end is not free: it contains acknowledged batches.
             return None;
         }
         let size = self.active.size();
@@ -562,8 +563,8 @@ impl Log {
 
     /// Stores the index and the producer states of a log that is being closed.
     pub(crate) fn store_hints(&mut self) {
-        assert_eq!(self.segment_synced_end, self.end(), "hints tell of what is durable");
-        // Below this size the walk of the next start is not worth a file.
+        assert_eq!(self.segment_synced_end, self.end(), "storing hints for an unsynced log");
+        // Below this size, scanning at the next startup is cheaper than writing a file.
         const WORTH_SIZE: u64 = 64 << 10;
         let worth =
             self.maintenance.appended_since_snapshot > WORTH_SIZE || !self.producers.is_empty();
@@ -577,7 +578,7 @@ impl Log {
             }
         }
         if self.active.size() > WORTH_SIZE {
-            // A job may be at the same work.
+            // A background job may be storing the same index.
             let _fence = lock_for_sync(&self.fence);
             if let Err(error) = self.active.index.store(true) {
                 tracing::warn!(

@@ -1,18 +1,16 @@
-//! Opening a log after whatever happened to it.
+//! Log recovery at startup.
 //!
-//! The rule, for bytes that are not what they should be: at or beyond the durability mark they were
-//! never acknowledged, so they and all that follow are cut; below the mark somebody was told that
-//! they are safe, so they are reported as faulty and stay.
+//! Invalid bytes at or beyond the durability mark count as unacknowledged, and the log is truncated
+//! there. Invalid bytes below the mark were acknowledged, so they are kept and reported as faulty.
 //!
-//! The cost does not grow with the log. Sealed segments are trusted by their footers. The last
-//! segment is entered at the last index entry below the mark; from there headers are hopped over up
-//! to the mark, the last [`TAIL_CHECK_SIZE`] bytes before the mark are checked in full, and so is
-//! everything beyond it. Batches beyond the mark may be only in the page cache, so they are written
-//! again first.
+//! The cost does not grow with the log. Sealed segments are trusted by their footers. The scan of
+//! the last segment starts at the last index entry below the mark; from there only headers are read
+//! up to the mark, the last [`TAIL_CHECK_SIZE`] bytes before the mark are checked in full, and so
+//! is everything beyond it. Batches beyond the mark may be only in the page cache, so they are
+//! written again first.
 //!
-//! What is cut is wiped here if it lies close behind the end. Whatever older bytes may lie further
-//! behind count as unprepared space: [`Segment::reserve`] zeroes and syncs it before a batch comes
-//! near.
+//! Truncated bytes close to the new end are zeroed here. Older bytes further on count as unprepared
+//! space, which [`Segment::reserve`] zeroes and syncs before an append gets near.
 
 mod scan;
 
@@ -41,35 +39,35 @@ use crate::transactions::Transactions;
 use crate::view::Shared;
 use crate::walk::{Frame, Walker};
 
-/// So many bytes before the mark are checked against their checksums at every start: what a drive
-/// may have torn or lost at a power cut was written last.
+/// Number of bytes before the mark whose checksums every startup verifies. The most recent writes
+/// are the ones that a drive may tear or lose in a power failure.
 pub const TAIL_CHECK_SIZE: u64 = 128 << 10;
 
 /// What opening a log found.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RecoveryReport {
-    /// First offset that is held.
+    /// The log start offset.
     pub start: u64,
-    /// First offset that is not held any more.
+    /// The log end offset.
     pub end: u64,
-    /// Bytes of batches that were read or hopped over.
+    /// Bytes of batches that were scanned, in full or by header.
     pub scanned_size: u64,
     /// Bytes that were wiped from the first bad frame beyond the mark on; 0 if there was none.
     pub cut_size: u64,
-    /// Segments that lay wholly behind the cut and were removed.
+    /// Number of segments after the truncation point that were removed.
     pub cut_segment_count: usize,
     /// Offsets below the mark that cannot be read, ascending. They were acknowledged: this replica
     /// must not vote on them before they are repaired from a peer. Where the leader-epoch history
     /// was corrupted, also those whose epochs contradict one another, wherever they are.
     pub faulty: Vec<Range<u64>>,
-    /// The leader-epoch history was missing or corrupt and was found again from the batches.
+    /// The leader-epoch history was missing or corrupt and was rebuilt from the batches.
     pub epochs_rebuilt: bool,
     /// Segments without an intact footer, which get one in the background.
     pub unsealed_count: usize,
 }
 
 impl RecoveryReport {
-    /// Whether the log was as a clean end leaves it.
+    /// Whether recovery found nothing to truncate, repair or rebuild.
     pub fn is_clean(&self) -> bool {
         self.cut_size == 0
             && self.cut_segment_count == 0
@@ -78,13 +76,13 @@ impl RecoveryReport {
     }
 }
 
-/// The files of a log by what they are.
+/// The files in a log's directory, by kind.
 #[derive(Debug, Default)]
 struct Found {
     /// Base offset and file size of each segment, ascending.
     segments: Vec<(u64, u64)>,
     snapshots: Vec<u64>,
-    /// Names that are left over from something.
+    /// Names of leftover temporary files.
     leftovers: Vec<String>,
     /// Base offsets of segments that were being deleted, ascending.
     deleted: Vec<u64>,
@@ -165,7 +163,7 @@ fn recover(
     let end = active.end();
     let durable_end = mark.clamp(start, end.max(start));
     (report.start, report.end, report.unsealed_count) = (start, end, unsealed.len());
-    // Without the progress they may tell of aborted transactions whose markers are removed.
+    // If the progress is lost, snapshots may list aborted transactions with removed markers.
     let snapshots_end = if is_progress_lost { segments[0].base() } else { end };
     let snapshots = open_snapshots(&storage, dir, found.snapshots, snapshots_end)?;
     let mut log = Log {
@@ -209,7 +207,7 @@ fn recover(
     Ok((log, report))
 }
 
-/// The snapshots up to `end`; those beyond it go.
+/// Opens the snapshots up to `end` and deletes the later ones.
 fn open_snapshots(
     storage: &Arc<dyn Storage>,
     dir: &Path,
@@ -223,8 +221,8 @@ fn open_snapshots(
     Ok(snapshots)
 }
 
-/// Footers for the segments that lack one. It must not be durable before its batches: the others
-/// get theirs after the next sync.
+/// Queues a seal for each durable segment without a footer. A footer must not be durable before its
+/// batches, so the other segments are sealed after the next sync.
 fn begin_maintenance(unsealed: &[Arc<Segment>], durable_end: u64) -> Maintenance {
     let mut maintenance = Maintenance::default();
     for segment in unsealed.iter().filter(|s| s.end() <= durable_end) {
@@ -270,7 +268,7 @@ impl Log {
         sealed.iter().filter(|s| s.end() > self.durable_end).cloned().collect()
     }
 
-    /// Rebuilds the producer states at startup. What is in the way of that is corrupt.
+    /// Rebuilds the producer states at startup, and marks unreadable batches as corrupt.
     fn begin_producers(&mut self) -> LogResult<()> {
         if is_planted(PlantedBug::DedupForgotten) {
             return Ok(());
@@ -297,7 +295,7 @@ impl Log {
         let newest = self.snapshots.newest(self.end()).map_err(LogError::io(&self.dir))?;
         let snapshot = newest.filter(|s| s.offset >= first && epoch_fits(s.offset, s.leader_epoch));
         let from = snapshot.as_ref().map_or(first, |s| s.offset);
-        // After a truncation there may be batches that were dropped and have no snapshot yet.
+        // Without a snapshot, keep the in-memory state from batches that were already trimmed.
         let (states, mut transactions) = match snapshot {
             Some(snapshot) => (snapshot.states, snapshot.transactions),
             None => (self.producers.before(first), Transactions::default()),
@@ -326,8 +324,8 @@ impl Log {
                     Frame::End => Corruption::Missing,
                     Frame::Bad(corruption) => corruption,
                 };
-                // A producer that is forgotten could have its batches appended twice. What is in
-                // the way may lie before: only the headers were looked at.
+                // Skipping batches would lose producer state and allow duplicates. Only headers
+                // were read, so the corruption may start earlier: verify the whole segment.
                 seal::verify(segment)?;
                 *self.shared.transactions_mut() = transactions;
                 return Err(LogError::Corrupt {

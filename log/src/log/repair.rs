@@ -1,12 +1,12 @@
 //! Repairing corrupt batches in place with another replica's copies, so that the intact batches
 //! behind them are kept.
 //!
-//! The other replica may hold overruled or differently compacted batches at the same offsets. A run
+//! The other replica may hold diverging or differently compacted batches at the same offsets. A run
 //! of its batches is therefore used only up to an *anchor*, a header in this log that proves that
 //! both logs are equal up to there:
 //!
 //! * a header that is identical to the copy's, at the position where the copy would lie; or
-//! * the header directly behind that position, if it continues the copy, and either it or what is
+//! * the header directly after that position, if it continues the copy, and either it or what is
 //!   left of the corrupt header has the copy's leader epoch.
 //!
 //! The leader-epoch history must agree as well. An epoch and an offset name one batch, and logs
@@ -39,7 +39,7 @@ impl Log {
     /// Resource exhaustion, or a failure of the device, which poisons the log.
     pub fn repair(&mut self, copies: &[Batch], end: u64) -> LogResult<bool> {
         self.refuse_if_poisoned()?;
-        // The history in memory ends at a faulty tail; its file goes on.
+        // The in-memory history ends at a faulty tail, but the file has the later epochs too.
         let epochs = self.epochs_file.load()?.filter(|it| it.intact);
         let (Some(first), Some(epochs)) = (copies.first(), epochs) else { return Ok(false) };
         let patches = self.patches(copies, end, &epochs.history).unwrap_or_default();

@@ -5,16 +5,16 @@ use crate::log_error::{LogError, LogResult};
 use crate::segment::Segment;
 
 impl Log {
-    /// Drops the oldest segments that `retention_ms` or `retention_size` no longer asks for, and
-    /// returns the new start if it moved. Only what lies below `upto`, the decided end, and is
-    /// synced to the segments is dropped. `now_ms` is wall time.
+    /// Drops the oldest segments that exceed `retention_ms` or `retention_size`, and returns the
+    /// new start if it moved. Only what lies below `upto`, the decided end, and is synced to the
+    /// segments is dropped. `now_ms` is wall time.
     ///
     /// A segment's age is that of its greatest timestamp, or that of its file where no record has
-    /// one. The active segment is rolled first if it is to go as well. Files are removed in the
+    /// one. The active segment is rolled first if it is dropped as well. Files are removed in the
     /// background.
     ///
     /// # Errors
-    /// [`LogError::Io`] poisons the log. A full disk is no error.
+    /// [`LogError::Io`] poisons the log. A full disk is not an error.
     pub fn retain(&mut self, now_ms: i64, upto: u64) -> LogResult<Option<u64>> {
         self.refuse_if_poisoned()?;
         let Some(new_start) = self.retention_start(now_ms, upto) else { return Ok(None) };
@@ -90,7 +90,7 @@ impl Log {
         }
         self.unstage();
         self.begin_segment(segment);
-        // No sync is owed, and none may come for long.
+        // The segment is already synced, and the next sync may be far off, so seal it now.
         self.rolled.drain(..).for_each(|segment| self.maintenance.queue_seal(&segment));
         self.drop_segments_before(self.start());
         Ok(())

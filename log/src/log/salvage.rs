@@ -1,4 +1,4 @@
-//! Giving up corrupt batches that no other replica has, and keeping all the others.
+//! Salvage: discards corrupt batches that no other replica has, and keeps all the others.
 
 use std::io::IoSlice;
 use std::ops::Range;
@@ -22,8 +22,7 @@ pub enum Salvaged {
 }
 
 impl Log {
-    /// Reads every byte of the log, behind corruption and behind a faulty tail too, in offset
-    /// order.
+    /// Reads every byte of the log in offset order, continuing after corruption and a faulty tail.
     ///
     /// # Errors
     /// A file cannot be opened.
@@ -111,7 +110,7 @@ fn gaps(mut offsets: Range<u64>, epochs: &EpochHistory) -> Vec<Batch> {
     gaps
 }
 
-/// Accounts for every offset from the segment's base to `end`.
+/// Reports every offset from the segment's base to `end` as intact or lost.
 fn scan(
     segment: &Segment,
     end: u64,

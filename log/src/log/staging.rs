@@ -1,7 +1,7 @@
 //! Writing a large batch in pieces, so that its append does not hold up the thread.
 //!
-//! The pieces go to where the next append puts the batch. Without its header, which the append
-//! writes, nothing there counts: neither for readers nor after a crash.
+//! The pieces are written at the position where the next append will put the batch. Readers and
+//! recovery ignore them until the append writes the header.
 
 use std::sync::Arc;
 
@@ -14,11 +14,11 @@ use crate::planted::{PlantedBug, is_planted};
 use crate::segment::Segment;
 use crate::waiting;
 
-/// What of a batch lies behind the log's end.
+/// The part of a batch that is already written after the log end.
 #[derive(Debug)]
 pub(crate) struct Staged {
     segment: Arc<Segment>,
-    /// The batch's records. They cannot change, so the same memory is the same content.
+    /// The batch's records. They are immutable, so pointer equality identifies the batch.
     body: Bytes,
     /// How many bytes of them are written.
     size: usize,
@@ -40,8 +40,8 @@ impl Staged {
 
 impl Log {
     /// Writes the next `piece_size` bytes of a batch that is to be appended next. Returns false
-    /// while more than one piece is left: [`Log::append`] would take long yet. Batches of one piece
-    /// need no staging, and one that is never appended leaves nothing.
+    /// while more than one piece is left: [`Log::append`] would still be slow. Batches of one piece
+    /// need no staging, and a staged batch that is never appended has no effect.
     ///
     /// # Errors
     /// As [`Log::append`].
@@ -55,7 +55,7 @@ impl Log {
         if staged_size == 0 {
             self.unstage();
             self.sync_before_first_append()?;
-            // The next start looks for the file if there is anything in the segments.
+            // Recovery expects the leader epoch file as soon as any segment is nonempty.
             self.reserve_epochs(std::slice::from_ref(batch))?;
             self.roll_before(batch)?;
         }
@@ -87,7 +87,7 @@ impl Log {
         self.staged.as_ref().filter(|staged| staged.is_of(batch)).map_or(0, |staged| staged.size)
     }
 
-    /// Gives up what is staged: another batch may take its place.
+    /// Discards the staged pieces, so that another batch can use the space.
     pub(crate) fn unstage(&mut self) {
         if let Some(staged) = self.staged.take() {
             staged.segment.forget_ahead();

@@ -1,4 +1,4 @@
-//! Handing out syncs, and taking in their results.
+//! Creating sync jobs and applying their results.
 
 use std::sync::Arc;
 
@@ -9,16 +9,16 @@ use crate::log_error::{LogError, LogResult};
 use crate::segment::Segment;
 use crate::storage::Access;
 
-/// Most syncs of one log that are in flight.
+/// Maximum number of syncs in flight for one log.
 const MOST_SYNCS: usize = 4;
 
-/// A sync job whose result does not count yet.
+/// A sync job whose result has not been applied yet.
 #[derive(Debug)]
 pub(crate) struct SyncInFlight {
     id: u64,
     end: u64,
     covered: Covered,
-    /// The log was truncated since: the job's end means nothing any more.
+    /// The log was truncated since, so the job's end offset is invalid.
     is_cancelled: bool,
     /// Once it has succeeded, whether a WAL did it.
     via_wal: Option<bool>,
@@ -35,7 +35,7 @@ pub(crate) struct Covered {
 }
 
 impl Log {
-    /// The next sync, unless one is out or everything is durable.
+    /// Returns the next sync job, unless one is in flight or the whole log is durable.
     pub fn poll_sync(&mut self) -> Option<SyncJob> {
         let is_idle = self.syncs.is_empty() && !self.maintenance.sync_waits;
         if self.poisoned || !is_idle || self.durable_end == self.end() {
@@ -44,8 +44,8 @@ impl Log {
         Some(self.begin_sync())
     }
 
-    /// Another sync beside those that are out, for what was appended since. On a slow device that
-    /// saves these batches the wait for two syncs. The jobs may run and come back in any order.
+    /// Returns an additional sync job for the batches appended since those in flight. On a slow
+    /// device, they then need not wait for two syncs. The jobs may run and complete in any order.
     ///
     /// The kernel reports a lost write once for each descriptor, and not to one that is opened
     /// after that. So the job has its own descriptor, and counts only after all earlier jobs.
@@ -64,19 +64,19 @@ impl Log {
         Some(job)
     }
 
-    /// Whether a sync job is out.
+    /// Whether a sync job is in flight.
     pub fn is_syncing(&self) -> bool {
         !self.syncs.is_empty()
     }
 
-    /// The jobs that are out will not move the durable end.
+    /// Prevents the jobs in flight from advancing the durable end.
     pub(crate) fn cancel_syncs(&mut self) {
         self.syncs.iter_mut().for_each(|sync| sync.is_cancelled = true);
     }
 
     fn begin_sync(&mut self) -> SyncJob {
-        assert!(!self.poisoned, "after a failure no sync proves anything");
-        assert!(self.segment_synced_end < self.end(), "a sync has something to do");
+        assert!(!self.poisoned, "sync of a poisoned log");
+        assert!(self.segment_synced_end < self.end(), "nothing to sync");
         let id = self.next_sync_id;
         self.next_sync_id += 1;
         self.maintenance.note_sync();
@@ -92,7 +92,7 @@ impl Log {
         SyncJob { id, end, size, files, small }
     }
 
-    /// What has to be synced for everything appended to be durable in the log's own files.
+    /// Collects the files to sync to make all appended batches durable without the WAL.
     pub(crate) fn file_sync(&self) -> (FileSync, Covered) {
         let segments = self.rolled.iter().chain([&self.active]).cloned().collect();
         let epoch_count = self.epochs.entries().len();
@@ -107,7 +107,7 @@ impl Log {
         (FileSync { segments, dir, epochs, descriptor: None }, covered)
     }
 
-    /// The log's own files are synced up to `end`.
+    /// Records that the log's own files are synced up to `end`.
     pub(crate) fn note_segments_synced(&mut self, end: u64, covered: &Covered) {
         self.segment_synced_end = self.segment_synced_end.max(end);
         self.sync_before_append = false;
@@ -125,25 +125,25 @@ impl Log {
         }
     }
 
-    /// Lets the active segment's file close, unless a sync has yet to report on a write to it.
+    /// Lets the active segment's file close, unless it has unsynced writes.
     pub(crate) fn close_file_when_idle(&self) {
         if self.segment_synced_end == self.end() && self.staged.is_none() {
             self.active.close_when_idle();
         }
     }
 
-    /// Takes in what a sync did. Returns the durable end.
+    /// Applies the result of a sync. Returns the durable end.
     ///
     /// # Errors
-    /// What the sync failed with. The log is poisoned then: nothing that is not durable yet can be
-    /// trusted to become so, and the process has to end. Not so after [`LogError::Shortage`], when
-    /// another sync follows the next [`Log::tick`].
+    /// The sync's error. It poisons the log, because unsynced data may have been lost, and the
+    /// process has to exit. The exception is [`LogError::Shortage`]: that sync is retried after the
+    /// next [`Log::tick`].
     ///
     /// # Panics
     /// If the job was not polled from this log, or was handed back twice.
     pub fn handle_synced(&mut self, done: SyncDone) -> LogResult<u64> {
         let at = self.syncs.iter().position(|it| it.id == done.id && it.via_wal.is_none());
-        assert!(at.is_some(), "only a job that is out comes back");
+        assert!(at.is_some(), "this sync is not in flight");
         let Some(at) = at else { return Err(LogError::Poisoned) };
         let via_wal = done.in_wal.is_some();
         let result = match done.in_wal {
@@ -178,7 +178,7 @@ impl Log {
         if sync.is_cancelled {
             return;
         }
-        assert!(sync.end >= self.durable_end && sync.end <= self.end(), "a sync goes forward");
+        assert!(sync.end >= self.durable_end && sync.end <= self.end(), "sync end out of range");
         self.durable_end = sync.end;
         self.maintenance.note_synced(via_wal);
         if via_wal {
@@ -188,8 +188,7 @@ impl Log {
         }
     }
 
-    /// Makes everything durable in the log's own files, on this thread. A sync that is out comes
-    /// to nothing.
+    /// Syncs the log's own files on this thread. The results of syncs in flight are ignored.
     ///
     /// # Errors
     /// As [`Log::handle_synced`].
@@ -216,7 +215,7 @@ impl Log {
 }
 
 /// Buffered batches keep their whole requests in memory, which no limit counts after the response.
-/// So the buffer takes the WAL's copy of them instead, or else is written.
+/// So replace them with the WAL's copy, or write the buffer if there is no copy.
 fn release_requests(InWal { segment, end_position, copy }: InWal) -> LogResult<()> {
     let Some(file) = segment.kept_file() else { return Ok(()) };
     match file.replace(copy, end_position).map_err(LogError::io(segment.path())) {

@@ -1,4 +1,4 @@
-//! What may happen between a job's beginning and its end.
+//! Tests of changes to a log while one of its jobs is in flight.
 
 use std::path::Path;
 use std::sync::{Arc, Barrier};
@@ -28,7 +28,7 @@ fn log(disk: &MemoryStorage) -> Log {
     Log::create(Arc::new(disk.clone()), Path::new(DIR), config).expect("a new log")
 }
 
-/// A batch of one record for the log's end.
+/// Appends a batch of one record.
 fn append(log: &mut Log) {
     let mut bytes = [7; HEADER_SIZE + BODY_SIZE];
     let (header, _) = bytes.split_first_chunk_mut().expect("long enough");
@@ -46,14 +46,14 @@ fn append(log: &mut Log) {
 }
 
 fn sync(log: &mut Log) {
-    let job = log.poll_sync().expect("there is news");
+    let job = log.poll_sync().expect("a sync is due");
     log.handle_synced(job.run()).expect("a healthy disk");
 }
 
-/// Does all maintenance up to the first job of this kind, which is given back.
+/// Runs background jobs until one of `kind` is polled, and returns that job without running it.
 fn maintain_until(log: &mut Log, kind: WorkKind) -> BackgroundJob {
     loop {
-        let job = log.poll_background().expect("there is such work");
+        let job = log.poll_background().expect("a background job is due");
         if job.0.kind() == kind {
             return job;
         }
@@ -73,14 +73,14 @@ fn read_all(log: &Log) -> u64 {
 }
 
 #[test]
-fn an_index_that_is_written_again_while_its_segment_fills_up_costs_no_batch() {
+fn index_rebuild_that_overlaps_a_roll_loses_no_batch() {
     let disk = MemoryStorage::new(0);
     let mut log = log(&disk);
     (0..300).for_each(|_| append(&mut log));
     sync(&mut log);
     let store = maintain_until(&mut log, WorkKind::StoreIndex);
     log.handle_background(store.run()).expect("a healthy disk");
-    // The index loses what was stored of it.
+    // The truncation deletes the index file.
     log.truncate(299).expect("a healthy disk");
     let late = maintain_until(&mut log, WorkKind::Seal);
     while log.view().segment_count() == 1 {
@@ -99,7 +99,7 @@ fn a_late_segment_sync_is_ignored_after_a_failed_truncation() {
     }
     sync(&mut log);
     append(&mut log);
-    let done = log.poll_sync().expect("there is news").done_by_wal(None);
+    let done = log.poll_sync().expect("a sync is due").done_by_wal(None);
     log.handle_synced(done).expect("a healthy disk");
     log.want_segment_sync();
     let late = maintain_until(&mut log, WorkKind::SegmentSync);
@@ -109,7 +109,7 @@ fn a_late_segment_sync_is_ignored_after_a_failed_truncation() {
 }
 
 #[test]
-fn an_index_may_be_stored_while_the_log_is_closed() {
+fn index_store_can_run_concurrently_with_close() {
     for seed in 0..300 {
         let disk = MemoryStorage::new(seed);
         let mut log = log(&disk);
@@ -140,7 +140,7 @@ fn with_overlapping_syncs(disk: &MemoryStorage) -> (Log, [SyncJob; 3]) {
     let jobs =
         [Log::poll_sync, Log::poll_overlapping_sync, Log::poll_overlapping_sync].map(|poll| {
             append(&mut log);
-            poll(&mut log).expect("there is news")
+            poll(&mut log).expect("a sync is due")
         });
     assert!(log.poll_overlapping_sync().is_none(), "all batches have a sync");
     (log, jobs)
@@ -155,7 +155,7 @@ fn overlapping_sync_counts_only_after_the_earlier_ones() {
 }
 
 #[test]
-fn failure_of_one_overlapping_sync_lets_no_later_one_count() {
+fn failed_overlapping_sync_invalidates_the_later_ones() {
     let disk = MemoryStorage::new(0);
     let (mut log, [first, second, third]) = with_overlapping_syncs(&disk);
     assert_eq!(log.handle_synced(first.run()).expect("synced"), 2);

@@ -1,24 +1,24 @@
-//! The batches at a log's end that no sync job has taken.
+//! The batches at a log's end that no sync job covers yet.
 
 use crate::batch::Batch;
 use crate::jobs::SmallAppend;
 
-/// Batches that no sync job has taken; held as long as they are few.
+/// Batches that no sync job covers yet. They are kept while they are small enough for the WAL.
 #[derive(Debug)]
 pub(crate) struct Unsynced {
     base: u64,
     size: usize,
-    /// `None` if they are too many.
+    /// `None` once they exceed the size limit.
     batches: Option<Vec<Batch>>,
 }
 
 impl Unsynced {
-    /// None yet, from this offset on.
+    /// An empty range that starts at `base`.
     pub(crate) fn from(base: u64) -> Unsynced {
         Unsynced { base, size: 0, batches: Some(Vec::new()) }
     }
 
-    /// Takes batches that were appended; holds them while all are at most `most` bytes.
+    /// Records appended batches, and keeps them while their total size is at most `most` bytes.
     pub(crate) fn note(&mut self, batches: &[Batch], most: u32) {
         self.size += batches.iter().map(Batch::size).sum::<usize>();
         if self.size > most as usize {
@@ -35,15 +35,15 @@ impl Unsynced {
     }
 
     pub(crate) fn check(&self, durable_end: u64, log_end: u64) {
-        assert!(self.base >= durable_end, "what is durable was synced");
-        assert_eq!(self.size == 0, self.base == log_end, "all that was appended is counted");
+        assert!(self.base >= durable_end, "unsynced range starts below the durable end");
+        assert_eq!(self.size == 0, self.base == log_end, "unsynced size does not match the range");
         let Some(batches) = &self.batches else { return };
         let first = batches.first().map_or(log_end, Batch::base_offset);
         let end = batches.last().map_or(self.base, Batch::end_offset);
-        assert_eq!((first, end), (self.base, log_end), "all that no sync has taken is held");
+        assert_eq!((first, end), (self.base, log_end), "unsynced batches do not match the range");
     }
 
-    /// What may go to the WAL, if that is all that lies behind the durable end.
+    /// Converts the batches into a WAL append, if they were kept and start at the durable end.
     pub(crate) fn into_small(self, durable_end: u64, end_position: u64) -> Option<SmallAppend> {
         let Unsynced { base, size, batches } = self;
         let batches = batches.filter(|batches| base == durable_end && !batches.is_empty())?;

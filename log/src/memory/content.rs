@@ -1,4 +1,4 @@
-//! A file's bytes, kept sparse: a page of zeros costs nothing, so space prepared ahead is free.
+//! Sparse file content: zero-filled pages, such as preallocated space, use no memory.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -32,7 +32,7 @@ impl Content {
             bytes = &bytes[size..];
             position += size as u64;
         }
-        assert!(position <= self.size, "no page lies behind the end");
+        assert!(position <= self.size, "page beyond the end of the file");
     }
 
     pub(super) fn zero(&mut self, range: Range<u64>) {
@@ -74,7 +74,7 @@ impl Content {
     }
 
     pub(super) fn flip_bit(&mut self, position: u64, bit: u8) {
-        assert!(position < self.size, "corruption does not make a file longer");
+        assert!(position < self.size, "bit flip beyond the end of the file");
         let mut byte = [0];
         self.read(position, &mut byte);
         self.write(position, &[byte[0] ^ (1 << (bit % 8))]);

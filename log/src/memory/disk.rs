@@ -1,4 +1,4 @@
-//! What the simulated device and page cache hold, and what a power loss leaves of it.
+//! The simulated device and page cache, and the effect of a power loss on them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
@@ -15,7 +15,7 @@ use crate::storage::{Entry, EntryKind};
 /// Unit that a device writes whole or not at all.
 pub(super) const SECTOR_SIZE: u64 = 512;
 
-/// Zeros of this length stay unwritten when an eviction reads the device.
+/// Chunk size in which an eviction copies from the device. All-zero chunks stay sparse.
 const EVICTION_SIZE: usize = 4096;
 
 /// The page cache evicts only whole folios, which are this large at worst.
@@ -50,7 +50,7 @@ impl Write {
     fn apply_part(&self, content: &mut Content, within: Range<u64>) {
         let whole = self.range();
         let part = whole.start.max(within.start)..whole.end.min(within.end);
-        assert!(part.start <= part.end, "only a part of the write itself is applied");
+        assert!(part.start <= part.end, "range outside the write");
         match self {
             Self::Bytes { position, bytes } => {
                 let slice = (part.start - position) as usize..(part.end - position) as usize;
@@ -60,7 +60,7 @@ impl Write {
         }
     }
 
-    /// The write without a sync: kept, lost, or some of its sectors.
+    /// Applies an unsynced write randomly: completely, not at all, or only some of its sectors.
     fn apply_by_chance(&self, content: &mut Content, random: &mut Random) {
         match random.below(3) {
             0 => {}
@@ -79,11 +79,11 @@ impl Write {
     }
 }
 
-/// What becomes of a write below the page cache, where nobody sees it.
+/// What the device does with a write. The page cache hides the outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
     Normal,
-    /// The device says yes and does nothing.
+    /// The device reports success but writes nothing.
     Lost,
     /// The device writes to the position that many sectors away.
     Misdirected(i64),
@@ -101,7 +101,7 @@ pub(super) struct FileNode {
     /// Its pages cannot be evicted, as if another process had them mapped.
     pub(super) is_pinned: bool,
     handle_count: u32,
-    /// No name can lead here again, not even after a crash.
+    /// The file is durably unlinked.
     dead: bool,
 }
 
@@ -120,7 +120,7 @@ impl FileNode {
             (Fate::Lost, _) => {}
             (Fate::Misdirected(sectors), Write::Bytes { position, bytes }) => {
                 let shifted = position.saturating_add_signed(sectors * SECTOR_SIZE as i64);
-                // Only inside the file: elsewhere would be somebody else's file.
+                // Stay inside the file; writes into other files are not simulated.
                 let last = self.durable.size().saturating_sub(bytes.len() as u64);
                 self.pending.push(Write::Bytes { position: shifted.min(last), bytes });
             }
@@ -132,7 +132,7 @@ impl FileNode {
         for write in self.pending.drain(..) {
             write.apply(&mut self.durable);
         }
-        // The length is metadata that a lying device does not touch.
+        // The length is metadata, which lost and misdirected writes do not affect.
         let size = self.current.size();
         self.durable.zero(size..size);
         assert_eq!(self.durable.size(), size, "a sync makes the length durable");
@@ -145,7 +145,7 @@ impl FileNode {
         }
     }
 
-    /// Reads see the device again, but for writes that are still on their way to it.
+    /// Evicts `range` from the page cache: reads then see the device plus the pending writes.
     pub(super) fn evict(&mut self, range: Range<u64>) {
         let size = self.current.size();
         let end = if range.end >= size { size } else { range.end - range.end % FOLIO_SIZE };
@@ -168,7 +168,7 @@ impl FileNode {
                 write.apply_part(&mut self.current, part);
             }
         }
-        assert_eq!(self.current.size(), size, "a file stays as long as it is");
+        assert_eq!(self.current.size(), size, "eviction changed the file size");
     }
 
     fn lose_power(&mut self, random: &mut Random) {
@@ -189,7 +189,7 @@ enum DirChange {
 type Names = BTreeMap<String, NodeId>;
 
 impl DirChange {
-    /// The node that loses a name by this change, if one does.
+    /// The node that this change unlinks, if any.
     fn loser(&self) -> Option<NodeId> {
         match self {
             Self::Link { .. } => None,
@@ -212,7 +212,7 @@ impl DirChange {
                 if names.get(from) == Some(node) {
                     names.remove(from);
                 } else {
-                    // A power loss took the change that had given it that name.
+                    // The change that created `from` was lost in a power failure.
                     names.retain(|_, other| other != node);
                 }
                 names.insert(to.clone(), *node);
@@ -234,7 +234,7 @@ impl DirNode {
         self.pending.push(change);
     }
 
-    /// Nothing, everything, what came first, or any of it: file systems differ.
+    /// Keeps none, all, a prefix or a random subset of the pending changes: file systems differ.
     fn lose_power(&mut self, random: &mut Random) {
         let pending = std::mem::take(&mut self.pending);
         let first = match random.below(4) {
@@ -291,7 +291,7 @@ impl Disk {
         self.nodes.retain(|id, _| reachable.contains(id));
     }
 
-    /// The process died, the machine did not.
+    /// Closes all handles, as a process crash without a power loss does.
     pub(super) fn close_handles(&mut self) {
         self.nodes.retain(|_, node| match node {
             Node::File(file) => {
@@ -337,7 +337,7 @@ impl Disk {
     pub(super) fn open(&mut self, path: &Path) -> io::Result<NodeId> {
         let id = self.find(path)?;
         let file = self.file(id)?;
-        assert!(!file.dead, "no name leads to a file that has none");
+        assert!(!file.dead, "a path resolves to an unlinked file");
         file.handle_count += 1;
         Ok(id)
     }
@@ -411,7 +411,7 @@ impl Disk {
             change.apply(&mut dir.durable);
         }
         debug_assert_eq!(dir.durable, dir.current, "a sync makes all names durable");
-        // Nothing ever has two names.
+        // There are no hard links, so an unlinked node is unreachable.
         for id in changes.iter().filter_map(DirChange::loser) {
             match self.nodes.get_mut(&id) {
                 Some(Node::File(file)) if file.handle_count > 0 => file.dead = true,
@@ -430,7 +430,7 @@ impl Disk {
         let id = self.next;
         self.next += 1;
         let other = self.nodes.insert(id, node);
-        assert!(other.is_none(), "every file has a number of its own");
+        assert!(other.is_none(), "duplicate node id");
         self.dir_mut(dir)?.change(DirChange::Link { name, node: id });
         Ok(())
     }
@@ -457,7 +457,7 @@ impl Disk {
     }
 }
 
-/// Everything that can matter after a crash, and nothing of who has what open.
+/// Hashes the state that can matter after a crash, without the open handles.
 impl Hash for Disk {
     fn hash<H: Hasher>(&self, state: &mut H) {
         for (id, node) in &self.nodes {

@@ -1,16 +1,16 @@
-//! What can go wrong with the simulated disk, and when.
+//! Fault injection for the simulated disk.
 
 use std::collections::BTreeMap;
 
 use super::disk::{Fate, NodeId};
 use crate::random::Random;
 
-/// One thing that goes wrong, once.
+/// A fault that is injected once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Fault {
-    /// A sync fails. What it should have covered is kept, lost or torn by chance and never written
-    /// again, and the next sync says `Ok`: a retry loses data, as with a real kernel.
+    /// A sync fails. The pending writes are randomly kept, lost or torn and are never retried, and
+    /// the next sync returns `Ok`. As with a real kernel, retrying the sync loses data.
     SyncError,
     /// A write fails with an input/output error, after some of it was done.
     WriteError,
@@ -18,16 +18,16 @@ pub enum Fault {
     DiskFull,
     /// A read fails with an input/output error.
     ReadError,
-    /// A write is visible to reads but never reaches the device, although a sync says so.
+    /// A write is visible to reads but never reaches the device, although a sync succeeds.
     LostWrite,
-    /// As `LostWrite`, and the bytes land some sectors away in the same file.
+    /// Like `LostWrite`, and the bytes land some sectors away in the same file.
     MisdirectedWrite,
-    /// The power goes: this and every later operation fails until
+    /// Power loss: this and every later operation fails until
     /// [`crash`](super::MemoryStorage::crash).
     PowerOff,
 }
 
-/// How often each fault strikes by chance, per million operations that it can strike.
+/// Rates of random faults, per million applicable operations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FaultRates {
     /// See [`Fault::SyncError`].
@@ -50,9 +50,9 @@ pub(super) enum Operation {
     Read,
     Write,
     Sync,
-    /// Looks at names.
+    /// Reads directory entries.
     Names,
-    /// Creates, renames or removes names.
+    /// Creates, renames or removes a directory entry.
     Change,
 }
 
@@ -70,13 +70,13 @@ impl Fault {
     }
 }
 
-/// Faults that wait for their operation.
+/// The pending faults and the random fault rates.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Plan {
     pub(super) rates: FaultRates,
-    /// By number of the operation at or after which the fault strikes.
+    /// Faults by the number of the earliest operation at which they fire.
     scheduled: BTreeMap<u64, Fault>,
-    /// By file: strikes the next operation on it that it can.
+    /// Faults that fire at the next applicable operation on a file.
     aimed: Vec<(NodeId, Fault)>,
 }
 
@@ -89,7 +89,7 @@ impl Plan {
         self.aimed.push((node, fault));
     }
 
-    /// The fault that strikes this operation, if one does.
+    /// Returns the fault to inject into this operation, if any.
     pub(super) fn strike(
         &mut self,
         number: u64,
@@ -132,7 +132,7 @@ impl Plan {
     }
 }
 
-/// What a write's fault makes of it below the page cache.
+/// What the device does with a write under `fault`.
 pub(super) fn fate(fault: Option<Fault>, random: &mut Random) -> Fate {
     match fault {
         Some(Fault::LostWrite) => Fate::Lost,

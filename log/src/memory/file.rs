@@ -43,7 +43,7 @@ impl MemoryFile {
             return Err(io::ErrorKind::StorageFull.into());
         }
         file.write(write, faults::fate(fault, random));
-        assert!(file.current.size() >= end, "there was space for all of it");
+        assert!(file.current.size() >= end, "the write did not extend the file");
         match fault {
             Some(Fault::WriteError) => Err(io::Error::other("injected: write failed")),
             Some(Fault::PowerOff) => Err(io::Error::other("the power went off")),
@@ -151,7 +151,7 @@ impl File for MemoryFile {
         }
     }
 
-    /// What is given back reads as zeros, whatever was there.
+    /// A released range reads as zeros, regardless of its content.
     fn release(&self, range: Range<u64>) {
         let mut world = self.storage.world();
         if world.era == self.era

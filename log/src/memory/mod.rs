@@ -1,12 +1,12 @@
-//! A simulated disk: in memory, deterministic, and as bad as a disk may be.
+//! A deterministic in-memory disk with crash simulation and fault injection.
 //!
 //! [`MemoryStorage`] distinguishes what reads see (the page cache) from what the device holds.
 //! [`MemoryStorage::crash`] is a power loss: each write that no sync covered is kept, lost or torn
-//! at 512-byte sectors, each on its own; names created, renamed or removed since their directory
-//! was synced are back to what they were, or not. [`MemoryStorage::kill`] ends the process only:
-//! the page cache stays. Either way all open files fail from then on and all locks are free.
+//! at 512-byte sectors, each on its own; unsynced directory changes are kept or reverted.
+//! [`MemoryStorage::kill`] ends the process only: the page cache stays. Either way all open files
+//! fail from then on and all locks are free.
 //!
-//! All chance comes from the seed; the same calls in the same order give the same
+//! All randomness comes from the seed; the same calls in the same order give the same
 //! [`MemoryStorage::state_hash`]. Time is virtual: each operation adds to
 //! [`MemoryStorage::elapsed_ns`] what a device would take, times the slowness that was set.
 
@@ -31,7 +31,7 @@ use crate::random::Random;
 use crate::storage::{Access, Entry, File, Lock, Storage, check_same_dir};
 use crate::waiting::assert_allowed;
 
-/// What an operation takes on a healthy device, in nanoseconds of virtual time.
+/// Latency of each operation on a healthy device, in nanoseconds of virtual time.
 const READ_NS: u64 = 2_000;
 const WRITE_NS: u64 = 10_000;
 const SYNC_NS: u64 = 80_000;
@@ -46,7 +46,7 @@ struct World {
     disk: Disk,
     plan: Plan,
     random: Random,
-    /// Counts crashes and kills: handles from before are dead.
+    /// Number of crashes and kills. Handles from an earlier era are invalid.
     era: u64,
     operation_count: u64,
     powered: bool,
@@ -83,8 +83,8 @@ impl MemoryStorage {
         })))
     }
 
-    /// A copy of the disk as it is, unsynced writes included, with its own future. Nothing is open
-    /// or locked in the copy and no faults wait. For trying several crashes from one point.
+    /// An independent copy of the disk, including unsynced writes. Nothing is open or locked in the
+    /// copy and no faults are pending. For trying several crashes from one point.
     #[must_use]
     pub fn fork(&self, seed: u64) -> Self {
         let mut world = self.world().clone();
@@ -95,7 +95,7 @@ impl MemoryStorage {
         Self(Arc::new(Mutex::new(world)))
     }
 
-    /// A power loss and the start of the machine after it.
+    /// Simulates a power loss and a reboot.
     pub fn crash(&self) {
         let mut world = self.world();
         let World { disk, random, .. } = &mut *world;
@@ -103,26 +103,26 @@ impl MemoryStorage {
         world.end_process();
     }
 
-    /// Sudden end of the process; the page cache survives.
+    /// Simulates a process crash. The page cache survives.
     pub fn kill(&self) {
         self.world().end_process();
     }
 
-    /// Sets how often faults strike by chance.
+    /// Sets the rates of random faults.
     pub fn set_rates(&self, rates: FaultRates) {
         self.world().plan.rates = rates;
     }
 
-    /// Lets a fault strike the first fitting operation from operation number `operation` on,
+    /// Injects a fault into the first applicable operation from operation number `operation` on,
     /// counted as by [`MemoryStorage::operation_count`].
     pub fn schedule(&self, operation: u64, fault: Fault) {
         self.world().plan.schedule(operation, fault);
     }
 
-    /// Lets a fault strike the next fitting operation on one file.
+    /// Injects a fault into the next applicable operation on one file.
     ///
     /// # Errors
-    /// `NotFound` when the path names nothing.
+    /// `NotFound` when the path does not exist.
     pub fn aim(&self, path: &Path, fault: Fault) -> io::Result<()> {
         let mut world = self.world();
         let node = world.disk.find(path)?;
@@ -130,7 +130,7 @@ impl MemoryStorage {
         Ok(())
     }
 
-    /// Takes back all faults that wait for an operation, and the rates.
+    /// Clears all pending faults and the fault rates.
     pub fn clear_faults(&self) {
         self.world().plan = Plan::default();
     }
@@ -141,7 +141,7 @@ impl MemoryStorage {
         self.world().operation_count
     }
 
-    /// Whether it does anything at all: not between [`Fault::PowerOff`] and the end of the process.
+    /// False from a [`Fault::PowerOff`] until the next crash or kill.
     #[must_use]
     pub fn is_powered(&self) -> bool {
         self.world().powered
@@ -193,8 +193,8 @@ impl MemoryStorage {
         })
     }
 
-    /// Overwrites bytes of a file behind everybody's back, in memory and on the device: stale or
-    /// foreign sectors.
+    /// Overwrites bytes of a file directly, in memory and on the device, to simulate stale or
+    /// misdirected sectors.
     ///
     /// # Errors
     /// As [`MemoryStorage::flip_bit`].
@@ -206,7 +206,7 @@ impl MemoryStorage {
     /// Makes the sectors of the range unreadable until they are overwritten.
     ///
     /// # Errors
-    /// `NotFound` when the path names nothing.
+    /// `NotFound` when the path does not exist.
     pub fn set_unreadable(&self, path: &Path, range: Range<u64>) -> io::Result<()> {
         let mut world = self.world();
         let node = world.disk.find(path)?;
@@ -215,10 +215,10 @@ impl MemoryStorage {
         Ok(())
     }
 
-    /// Everything that reads of the file see, without faults.
+    /// The file's content as reads see it, without fault injection.
     ///
     /// # Errors
-    /// `NotFound` when the path names nothing.
+    /// `NotFound` when the path does not exist.
     pub fn content(&self, path: &Path) -> io::Result<Vec<u8>> {
         let mut world = self.world();
         let node = world.disk.find(path)?;
@@ -240,7 +240,7 @@ impl MemoryStorage {
         let file = world.disk.file(node)?;
         file.current.write(0, content);
         file.durable.write(0, content);
-        assert_eq!(file.current.size(), content.len() as u64, "nothing is left of another file");
+        assert_eq!(file.current.size(), content.len() as u64, "the file has leftover content");
         world.disk.sync_dir(path.parent().unwrap_or(Path::new("")))
     }
 
@@ -275,14 +275,14 @@ impl MemoryStorage {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs one operation that only looks at names, with whatever fault is due.
+    /// Runs an operation that reads directory entries, injecting any fault that is due.
     fn names<T>(&self, run: impl FnOnce(&mut Disk) -> io::Result<T>) -> io::Result<T> {
         let mut world = self.world();
         world.begin(Operation::Names, None)?;
         run(&mut world.disk)
     }
 
-    /// Runs one operation that changes names, with whatever fault is due.
+    /// Runs an operation that changes directory entries, injecting any fault that is due.
     fn change<T>(&self, run: impl FnOnce(&mut Disk) -> io::Result<T>) -> io::Result<T> {
         let mut world = self.world();
         let fault = world.begin(Operation::Change, None)?;
@@ -304,7 +304,7 @@ impl World {
         self.disk.close_handles();
     }
 
-    /// Counts an operation and finds the fault that strikes it.
+    /// Counts an operation and returns the fault to inject into it.
     fn begin(&mut self, operation: Operation, node: Option<NodeId>) -> io::Result<Option<Fault>> {
         if !self.powered {
             return Err(io::Error::other("the power is off"));

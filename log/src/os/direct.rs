@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 use crate::descriptors;
 use crate::storage::Stay;
 
-/// What the address, size and position of a direct write must be multiples of.
+/// Required alignment of a direct write's address, size and position.
 const ALIGNMENT: usize = 4096;
 
 /// A second descriptor of a file, opened by the first direct write. On the file's own descriptor
@@ -38,7 +38,8 @@ impl Direct {
     }
 }
 
-/// Other file systems emulate direct writes, or are slower with them.
+/// Reopens the file with `O_DIRECT` if its file system overwrites in place. Other file systems
+/// emulate direct writes, or are slower with them.
 fn reopen(file: &fs::File) -> Option<fs::File> {
     if !super::overwrites_in_place(file) {
         return None;

@@ -1,9 +1,9 @@
-//! What is left of a large file when its name is gone: its space.
+//! Gradual release of the disk space of large deleted files.
 //!
-//! A file system gives all of it back in one go when the last user lets go, and tells the device.
-//! For a gigabyte that took 430 ms on a virtual disk mounted with `discard`, and other files' syncs
-//! waited for up to 140 ms of it at a time. So the space goes back piece by piece, with as much
-//! time for others between two pieces as each of them takes.
+//! A file system frees and discards all blocks of a deleted file when its last handle is closed.
+//! For a gigabyte that took 430 ms on a virtual disk mounted with `discard`, and stalled other
+//! files' syncs for up to 140 ms at a time. So the file is shrunk in steps, each followed by a
+//! pause as long as the step.
 
 use std::fs;
 use std::io;
@@ -16,40 +16,40 @@ use std::time::{Duration, Instant};
 
 use crate::mmap;
 
-/// Files that hold no more than this are removed as they are.
+/// Bytes freed per step. Files up to this size are removed at once.
 const PIECE_SIZE: u64 = 2 << 20;
 
-/// Most files that wait for their turn, and most that are still read. More go back in one go: each
-/// takes a descriptor.
+/// Limit on queued files, and on files that still have readers, because each holds a descriptor.
+/// Further files are freed at once.
 const MOST_FILES: usize = 128;
 
-/// Time between two looks at whether files are still read.
+/// Interval at which deleted files are checked for remaining readers.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The thread that gives space back; `None` if the system had none to spare.
+/// Channel to the thread that frees the space; `None` if it could not be spawned.
 static THREAD: LazyLock<Option<SyncSender<fs::File>>> = LazyLock::new(|| {
     let (sender, receiver) = sync_channel(MOST_FILES);
     let thread = thread::Builder::new().name("remains".to_owned());
     thread.spawn(move || run(&receiver)).ok().map(|_| sender)
 });
 
-/// Removes a file's name. Whoever has it open or mapped keeps all of it; once nobody does, its
-/// space goes back in the background.
+/// Unlinks a file. Open handles and mappings stay valid; once they are gone, the space is freed in
+/// the background.
 pub(super) fn remove_file(path: &Path) -> io::Result<()> {
     let remains = open_large(path);
     fs::remove_file(path)?;
-    // It may have another name, such as in a backup made of links.
+    // The file may have another hard link, for example in a backup.
     if let Some(file) = remains
         && file.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
         && let Some(thread) = &*THREAD
     {
-        // Refused, the file is closed, and the system does it all at once.
+        // If the queue is full, the file is closed and the kernel frees it at once.
         let _ = thread.try_send(file);
     }
     Ok(())
 }
 
-/// The file, if it is one, takes more than a piece, and may be opened.
+/// Opens `path` if it is a writable regular file that occupies more than `PIECE_SIZE`.
 fn open_large(path: &Path) -> Option<fs::File> {
     let metadata = fs::symlink_metadata(path).ok()?;
     if !metadata.is_file() || metadata.blocks() * 512 <= PIECE_SIZE {
@@ -82,13 +82,13 @@ fn run(arrivals: &Receiver<fs::File>) {
                 false
             }
             Ok(false) => true,
-            // Nobody can tell whether it is read, so it is left to the system.
+            // It may still have readers, so close it and let the kernel free it.
             Err(_) => false,
         });
     }
 }
 
-/// Gives the space of a file back that nobody else uses.
+/// Shrinks a file without other users to zero, step by step.
 fn give_back(file: &fs::File) -> io::Result<()> {
     let mut size = file.metadata()?.len();
     while size > 0 {
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn what_somebody_has_open_or_mapped_is_not_given_back() {
+    fn open_or_mapped_file_is_detected_as_in_use() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
         let reader = large_file(&path);
@@ -142,7 +142,7 @@ mod tests {
 
     /// Another process may open it through `/proc`, or watch all files that are opened.
     #[test]
-    fn whoever_opens_a_file_while_it_is_looked_at_does_no_harm() {
+    fn concurrent_open_during_the_lease_check_does_not_kill_the_process() {
         let file = tempfile::tempfile().unwrap();
         let path = format!("/proc/self/fd/{}", file.as_raw_fd());
         let is_done = AtomicBool::new(false);
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn only_large_files_are_worth_it_and_links_are_not_followed() {
+    fn only_large_regular_files_are_shrunk_and_symlinks_are_not_followed() {
         let dir = tempfile::tempdir().unwrap();
         let (large, small) = (dir.path().join("large"), dir.path().join("small"));
         drop(large_file(&large));

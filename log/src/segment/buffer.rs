@@ -8,12 +8,12 @@ use bytes::Bytes;
 use crate::batch::Batch;
 use crate::pieces::pieces;
 
-/// Whole batches, back to back. None of them is copied to get here.
+/// Consecutive whole batches, held by reference without a copy.
 #[derive(Debug, Default)]
 pub(super) struct Buffer {
     /// Slices of WAL frames, each with its position in the segment.
     durable: VecDeque<(u64, Bytes)>,
-    /// What follows these: slices of requests, which the WAL does not have yet.
+    /// The batches after `durable`: slices of requests that are not in the WAL yet.
     recent: VecDeque<Batch>,
     recent_range: Range<u64>,
 }
@@ -33,8 +33,8 @@ impl Buffer {
         self.recent.extend(batches.iter().cloned());
     }
 
-    /// Takes a copy of the batches that end at `end` in place of those that are still here. False
-    /// if earlier ones were neither replaced nor written.
+    /// Replaces the recent batches up to position `end` with `copy`, their bytes in a WAL frame.
+    /// Returns false if earlier batches were neither replaced nor written.
     pub(super) fn replace(&mut self, copy: Bytes, end: u64) -> bool {
         let start = self.recent_range.start;
         if start + (copy.len() as u64) < end {
@@ -47,7 +47,7 @@ impl Buffer {
         true
     }
 
-    /// Forgets what was written, which ends with a batch.
+    /// Drops the written bytes before `end`, which is a batch boundary.
     pub(super) fn drop_before(&mut self, end: u64) {
         self.drop_recent_before(end);
         while self.durable.front().is_some_and(|it| it.0 < end)
@@ -62,7 +62,7 @@ impl Buffer {
         }
     }
 
-    /// Returns how many bytes that were.
+    /// Drops the recent batches before `end`, and returns their size.
     fn drop_recent_before(&mut self, end: u64) -> usize {
         let start = self.recent_range.start;
         while self.recent_range.start < end
@@ -73,7 +73,7 @@ impl Buffer {
         (self.recent_range.start - start) as usize
     }
 
-    /// What it has of a range, with the position where that begins.
+    /// The buffered part of `range`, with its start position.
     pub(super) fn parts(&self, range: &Range<u64>) -> Option<(u64, Vec<Bytes>)> {
         let held = self.range();
         let range = range.start.max(held.start)..range.end.min(held.end);
@@ -103,9 +103,9 @@ mod tests {
     use crate::batch::HEADER_SIZE;
     use crate::random::Random;
 
-    /// Writes end late and copies come late, as they do from other threads.
+    /// Write completions and WAL copies arrive late, as they do from other threads.
     #[test]
-    fn it_holds_exactly_what_was_not_written() {
+    fn buffer_contains_exactly_the_unwritten_bytes() {
         for seed in 0..200 {
             let (mut random, mut buffer) = (Random::new(seed), Buffer::default());
             let (mut file, mut written, mut writing, mut copied) = (Vec::new(), 0, 0, 0);

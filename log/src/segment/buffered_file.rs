@@ -3,7 +3,7 @@
 //! A system call for each small batch costs more than all else that a log does with it. Where the
 //! WAL makes them durable, such batches wait in a buffer until the file is synced. They then take
 //! one large write, on the sync's thread. Reads see them in the buffer, and never write: a reader
-//! may outlive its log, whose file then belongs to another.
+//! may outlive its log, whose file then belongs to another log instance.
 
 use std::io::{self, IoSlice};
 use std::ops::Range;
@@ -25,7 +25,7 @@ pub(crate) struct BufferedFile {
     overwrites_in_place: OnceLock<bool>,
     /// Not locked while it is written, so that appends and reads continue.
     buffer: Mutex<Buffer>,
-    /// Locked while the buffer is written. True once that has failed, which is final.
+    /// Locked while the buffer is written. True once that has failed, which is fatal.
     has_failed: Mutex<bool>,
 }
 
@@ -35,13 +35,13 @@ impl BufferedFile {
         BufferedFile { file, overwrites_in_place, buffer, has_failed }
     }
 
-    /// Takes batches that belong at `position`, in space that the file has already.
+    /// Buffers batches for `position`, in space that is already allocated.
     pub(crate) fn buffer(&self, batches: &[Batch], position: u64) {
         lock(&self.buffer).push(batches, position);
     }
 
-    /// Keeps a copy of the batches that end at `end` instead of the batches themselves. Without
-    /// one that it can use, it writes them.
+    /// Replaces the buffered batches up to `end` with `copy`. Without a usable copy, writes the
+    /// buffer to the file.
     pub(crate) fn replace(&self, copy: Option<Bytes>, end: u64) -> io::Result<()> {
         let is_replaced = copy.is_some_and(|copy| lock(&self.buffer).replace(copy, end));
         if is_replaced { Ok(()) } else { self.flush() }
@@ -52,7 +52,7 @@ impl BufferedFile {
         Some(lock(&self.buffer).range()).filter(|it| !it.is_empty()).map(|it| it.start)
     }
 
-    /// Writes what is in the buffer now. On a full disk it stays there.
+    /// Writes the buffer to the file. On a full disk the batches stay buffered.
     pub(crate) fn flush(&self) -> io::Result<()> {
         let mut has_failed = lock(&self.has_failed);
         if *has_failed {
@@ -112,7 +112,7 @@ impl File for BufferedFile {
         self.file.allocate(range)
     }
 
-    /// Unlike other syncs this one may find the disk full, before it has begun.
+    /// Unlike other syncs, this can fail with a full disk, because it writes the buffer first.
     fn sync(&self) -> io::Result<()> {
         if !is_planted(PlantedBug::BufferNotSynced) {
             self.flush()?;
@@ -131,7 +131,7 @@ impl File for BufferedFile {
     }
 
     fn read_at(&self, target: &mut [u8], position: u64) -> io::Result<()> {
-        // First the buffer: what is not in there by now is in the file.
+        // Read the buffer first: bytes that have left it by now are in the file.
         let buffered = self.buffered(&(position..position.saturating_add(target.len() as u64)));
         self.file.read_at(target, position)?;
         if let Some((start, parts)) = buffered {

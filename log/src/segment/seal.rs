@@ -1,8 +1,7 @@
-//! Sealing: a segment that will not change again gets its footer, which is what a later start
-//! trusts instead of reading the segment.
+//! Sealing: writing the footer of a finished segment, so that recovery need not scan it.
 //!
-//! What this process wrote was checked before it was written, and reading it back would only look
-//! at the page cache. So only its headers are read again; what was found on the disk is read whole.
+//! Batches that this process wrote were verified before the write, and rereading them would only
+//! check the page cache, so only their headers are read. Recovered batches are verified in full.
 
 use std::io;
 use std::ops::Range;
@@ -35,16 +34,16 @@ pub(crate) fn seal(
     let checked = check_on(segment, size, generation);
     let current = lock(fence);
     if *current != generation {
-        // What looked like corruption was the truncation.
+        // The log was truncated, which may have caused any error of the check.
         return Ok(());
     }
     let (checked, entries) = checked?;
-    assert_eq!(checked.position, size, "every batch was looked at");
+    assert_eq!(checked.position, size, "the check did not reach the end");
     if !is_sealed {
         let result = segment.index.replace(&entries, None);
         return result.map_err(LogError::io(segment.path()));
     }
-    assert!(segment.is_sealed(), "a footer tells of what does not change");
+    assert!(segment.is_sealed(), "footer for an unsealed segment");
     assert_eq!(size, segment.size(), "a segment is sealed as a whole");
     let footer = checked.footer(segment, entries.len());
     segment.index.replace(&entries, footer.as_ref()).map_err(LogError::io(segment.path()))?;
@@ -79,7 +78,7 @@ pub(crate) fn scrub(
     }
 }
 
-/// Finds where a segment is corrupt whose headers do not follow one another.
+/// Verifies the whole segment, to locate the corruption that broke its chain of headers.
 ///
 /// # Errors
 /// [`LogError::Corrupt`] from the first corrupt batch on.
@@ -87,7 +86,7 @@ pub(crate) fn verify(segment: &Segment) -> LogResult<()> {
     check(segment, segment.size(), u64::MAX, None)
 }
 
-/// Base offset of the first corrupt batch that overlaps `range`, or hides those that do.
+/// Base offset of the first corrupt batch that overlaps `range` or makes it unreachable.
 pub(crate) fn first_corrupt(
     segment: &Segment,
     range: &Range<u64>,
@@ -115,11 +114,11 @@ pub(crate) fn first_corrupt(
     None
 }
 
-/// What is known of the batches before a position in a segment.
+/// A summary of the checked batches before a position in a segment.
 #[derive(Debug, Clone)]
 pub(crate) struct Checked {
     position: u64,
-    /// First offset that is not known of.
+    /// First offset that was not checked.
     end: u64,
     /// Where the last index entry points, 0 if there is none.
     entry_position: u64,
@@ -129,8 +128,8 @@ pub(crate) struct Checked {
     leader_epoch: i32,
 }
 
-/// Checks a segment up to `end`, or a little beyond, as [`seal`] would, which then goes on from
-/// there: it need not read again what is no longer in memory.
+/// Checks a segment up to at least `end` and saves the progress, so that [`seal`] need not reread
+/// pages that have been evicted.
 ///
 /// # Errors
 /// [`LogError::Corrupt`] if a batch is corrupt.
@@ -141,7 +140,7 @@ pub(crate) fn check_ahead(
     fence: &Fence,
     generation: u64,
 ) -> LogResult<()> {
-    assert!(end <= size, "only what holds batches is checked");
+    assert!(end <= size, "check beyond the last batch");
     let mut checked = known(segment, generation).unwrap_or_else(|| Checked::new(segment));
     let result = checked.extend(segment, size, end, segment.found_size(), None, &mut Vec::new());
     if *lock(fence) != generation {
@@ -157,7 +156,7 @@ fn known(segment: &Segment, generation: u64) -> Option<Checked> {
     known.as_ref().filter(|(of, _)| *of == generation).map(|(_, checked)| Checked::clone(checked))
 }
 
-/// Checks the first `size` bytes, from where [`check_ahead`] ended if the index has the rest.
+/// Checks the first `size` bytes. Resumes after [`check_ahead`] if the index has those entries.
 fn check_on(
     segment: &Segment,
     size: u64,
@@ -232,11 +231,11 @@ impl Checked {
             });
         }
         let walked = (walker.position(), walker.offset());
-        assert_eq!((self.position, self.end), walked, "what was walked over is noted");
+        assert_eq!((self.position, self.end), walked, "the summary does not match the scan");
         Ok(())
     }
 
-    /// First offset that is not known of.
+    /// First offset that was not checked.
     pub(crate) fn end(&self) -> u64 {
         self.end
     }
@@ -246,8 +245,8 @@ impl Checked {
         self.max_timestamp
     }
 
-    /// What a start may rely on. A segment that this log did not write may be too long for that: it
-    /// is walked at each start.
+    /// Builds the footer. `None` if the segment is too large for one, which is possible only if
+    /// this log did not write it. Such a segment is scanned at each startup.
     fn footer(&self, segment: &Segment, entry_count: usize) -> Option<Footer> {
         Some(Footer {
             base: segment.base(),
@@ -260,7 +259,7 @@ impl Checked {
         })
     }
 
-    /// Takes in the next batch. Returns its index entry, if it gets one.
+    /// Adds the next batch. Returns its index entry, if it gets one.
     pub(crate) fn note(&mut self, segment: &Segment, header: &BatchHeader) -> Option<IndexEntry> {
         let position = self.position;
         let is_due = position > 0 && position - self.entry_position >= segment.index.interval();
@@ -293,11 +292,11 @@ mod tests {
     use crate::storage::Storage;
 
     #[test]
-    fn what_does_not_fit_an_index_has_no_entry_and_no_footer() {
+    fn values_beyond_32_bits_get_no_index_entry_or_footer() {
         let storage: Arc<dyn Storage> = Arc::new(MemoryStorage::new(0));
         let segment = Segment::at(&storage, Path::new("/"), 0, 1);
         let limit = u64::from(u32::MAX);
-        // Whether a batch at this place gets an entry, and the segment with it a footer.
+        // Returns whether a batch here gets an index entry, and whether its segment gets a footer.
         let note = |position, end| {
             let mut checked = Checked { position, end, ..Checked::new(&segment) };
             let gap = Batch::gap(&(end..end + 1), 1);

@@ -1,4 +1,4 @@
-//! How batches in the WAL are lost, or cannot be brought to their logs.
+//! Errors of WAL recovery and replay.
 
 use std::io;
 use std::path::PathBuf;
@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use crate::journal::JournalError;
 use crate::log_error::LogError;
 
-/// Why what a WAL holds could not be brought to the logs. A start ends with it.
+/// Why the WAL could not be replayed into the logs. Startup fails with this error.
 #[derive(Debug, thiserror::Error)]
 pub enum WalError {
     /// The storage reported an error.
@@ -14,7 +14,7 @@ pub enum WalError {
     Io {
         /// The file.
         path: PathBuf,
-        /// What the system says.
+        /// The underlying error.
         source: io::Error,
     },
     /// A newer build wrote it.
@@ -30,8 +30,8 @@ pub enum WalError {
         /// The newest that this build reads.
         supported: u32,
     },
-    /// Something that was synced is corrupt, and nothing is left that says of which partitions it
-    /// was. Going on could lose acknowledged records unnoticed.
+    /// Synced data is corrupt, and the affected partitions are unknown. Continuing could silently
+    /// lose acknowledged records.
     #[error(
         "{} is corrupt at byte {position}: {reason}; acknowledged records are lost. Restore the \
          file. Otherwise delete the shared WAL (the files in carrier/), or replace the broker with \
@@ -46,7 +46,7 @@ pub enum WalError {
         /// What is wrong.
         reason: &'static str,
     },
-    /// The file is longer than any WAL file gets.
+    /// The file exceeds the maximum WAL file size.
     #[error("{} has {size} bytes, more than the maximum size of a WAL file", .path.display())]
     TooLong {
         /// The file.
@@ -54,10 +54,10 @@ pub enum WalError {
         /// Its size in bytes.
         size: u64,
     },
-    /// A log could not take its batches.
+    /// Opening, appending to or syncing a log failed.
     #[error("cannot replay the shared WAL into a partition: {0}")]
     Log(#[from] LogError),
-    /// The journal could not take the marks.
+    /// Writing the durability marks to the journal failed.
     #[error("cannot write durability marks after replaying the shared WAL: {0}")]
     Journal(#[from] JournalError),
 }

@@ -22,12 +22,11 @@
 //!         32  4  CRC-32 of the above and the directory
 //! ```
 //!
-//! All numbers are little-endian. Every checksum also covers the salt, which is drawn again with
-//! each start, and the generation, which each use of a file raises: what an earlier use left behind
-//! is never taken for a frame, nor is anything that a client has put into its records. The number
-//! and the checksum of the frame before go on from one file to the other, so the header of a file
-//! vouches for the last frame of the file before it. Nothing of frames with smaller numbers than
-//! the floor counts any more.
+//! All numbers are little-endian. Every checksum also covers the salt, which is random for each
+//! startup, and the generation, which increases with each use of a file. So neither old frames nor
+//! the content of a client's records can be mistaken for a valid frame. Frame numbers and the
+//! checksum chain continue across files, so a file's header proves that the last frame of the
+//! previous file was synced. Frames with numbers below the floor are obsolete.
 //!
 //! A frame that is written once may be followed by its [parity](super::parity), and a large frame
 //! by zeros [up to the end of its block](padded_end). No field says so: a reader skips them like
@@ -44,13 +43,13 @@ use crate::key::PartitionKey;
 
 /// The format that this build writes, and the newest that it reads.
 pub(super) const FORMAT: u32 = 2;
-/// What a device writes whole, or not at all.
+/// The unit that a device writes atomically.
 pub(super) const SECTOR_SIZE: usize = 512;
 /// Where the first frame begins.
 pub(super) const FRAMES_START: u64 = 2 * SECTOR_SIZE as u64;
-/// Most bytes of batches in one frame.
+/// Maximum bytes of batches in one frame.
 pub(super) const MAX_BATCHES_SIZE: usize = 1 << 20;
-/// Most entries in one frame.
+/// Maximum entries in one frame.
 pub(super) const MAX_ENTRY_COUNT: usize = 8192;
 
 const MAGIC: &[u8; 8] = b"SYNODCAR";
@@ -63,10 +62,10 @@ const SUMMARY_SIZE: usize = 36;
 const SUMMARY_CHECKED: usize = 32;
 const LINE_SIZE: usize = 41;
 
-const _: () = assert!(HEADER_CHECKED + size_of::<u32>() <= SECTOR_SIZE, "a copy has its checksum");
-const _: () = assert!(SUMMARY_CHECKED + size_of::<u32>() == SUMMARY_SIZE, "and so has a summary");
+const _: () = assert!(HEADER_CHECKED + size_of::<u32>() <= SECTOR_SIZE, "header exceeds a sector");
+const _: () = assert!(SUMMARY_CHECKED + size_of::<u32>() == SUMMARY_SIZE, "wrong summary size");
 
-/// One use of one file.
+/// The file header, rewritten each time the file is reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Header {
     pub(super) seal: Seal,
@@ -76,14 +75,14 @@ pub(super) struct Header {
     pub(super) previous: u32,
 }
 
-/// What every checksum of one use of a file covers besides the bytes.
+/// The salt and generation, which are mixed into every frame checksum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Seal {
     pub(super) salt: u64,
     pub(super) generation: u64,
 }
 
-/// What the first sectors of a file say.
+/// The result of reading the two header copies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum HeaderFound {
     Good(Header),
@@ -94,7 +93,7 @@ pub(super) enum HeaderFound {
 }
 
 impl Header {
-    /// Both copies.
+    /// Encodes both copies.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut copy = Vec::with_capacity(2 * SECTOR_SIZE);
         copy.extend_from_slice(MAGIC);
@@ -111,7 +110,7 @@ impl Header {
         copy
     }
 
-    /// Reads both copies. Where a crash left one of two uses of the file in each, the later counts.
+    /// Reads both copies. If a crash left them with different generations, uses the later one.
     pub(super) fn find(file: &[u8]) -> HeaderFound {
         let copies = [0, SECTOR_SIZE].map(|at| file.get(at..at + SECTOR_SIZE).unwrap_or_default());
         let headers = copies.map(read_header);
@@ -154,19 +153,19 @@ impl Seal {
     }
 }
 
-/// A line of a frame's directory: what the frame holds of one partition.
+/// An entry of a frame's directory, which describes one partition's part of the frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Line {
     pub(super) key: PartitionKey,
     pub(super) kind: Kind,
 }
 
-/// What a frame says of a partition.
+/// The type of a directory entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// Batches, back to back, in so many bytes.
+    /// Consecutive batches with a total of `size` bytes.
     Batches { base: u64, end: u64, size: u32 },
-    /// The partition's earlier entries no longer count.
+    /// The partition's earlier entries must not be replayed.
     Invalidation,
 }
 
@@ -183,7 +182,7 @@ impl Line {
             Kind::Batches { base, end, size } => (1, base, end, size),
             Kind::Invalidation => (2, 0, 0, 0),
         };
-        assert!(kind == 2 || base < end, "batches have offsets");
+        assert!(kind == 2 || base < end, "empty offset range");
         out.put_slice(&self.key.topic);
         out.put_u32_le(self.key.partition);
         out.put_u8(kind);
@@ -205,14 +204,14 @@ impl Line {
     }
 }
 
-/// The short form of a frame, which stands at both of its ends under a checksum of its own.
+/// A frame's metadata, stored at both of its ends with a separate checksum.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Summary {
     /// Bytes of batches.
     size: usize,
     pub(super) previous: u32,
     pub(super) sequence: u64,
-    /// Number of the first frame that still counted when this one was written.
+    /// Number of the oldest frame that was still needed when this one was written.
     pub(super) floor: u64,
     copies: usize,
     pub(super) lines: Vec<Line>,
@@ -255,7 +254,7 @@ impl Summary {
         Some(Summary { size, previous, sequence, floor, copies, lines })
     }
 
-    /// The one in front of a frame that begins at `at`.
+    /// Reads the leading summary of a frame that starts at `at`.
     pub(super) fn in_front(file: &[u8], at: usize, seal: Seal) -> Option<Summary> {
         let bytes = file.get(at..).filter(|bytes| bytes.starts_with(MARKER))?;
         let summary = bytes.get(8..PREFIX_SIZE)?;
@@ -263,7 +262,7 @@ impl Summary {
         Summary::decode(seal, summary, directory)
     }
 
-    /// The one at the end of a frame, whose tail begins at `at`.
+    /// Reads the trailing summary whose marker starts at `at`.
     pub(super) fn behind(file: &[u8], at: usize, seal: Seal) -> Option<Summary> {
         let bytes = file.get(at..).filter(|bytes| bytes.starts_with(TAIL_MARKER))?;
         let summary = bytes.get(4..4 + SUMMARY_SIZE)?;
@@ -271,7 +270,7 @@ impl Summary {
         Summary::decode(seal, summary, directory)
     }
 
-    /// All that are intact anywhere in a range, each with the position of its frame.
+    /// Finds all intact summaries in a range, each with the position of its frame.
     pub(super) fn search(
         file: &[u8],
         range: Range<usize>,
@@ -286,7 +285,7 @@ impl Summary {
         })
     }
 
-    /// Restores the corrupt frame at `at` from the parity behind it, if there is one.
+    /// Restores the corrupt frame at `at` from the parity after it, if there is one.
     pub(super) fn repair(&self, file: &[u8], at: usize, seal: Seal) -> Option<Vec<u8>> {
         let bytes = file.get(at..at + self.frame_size() + BLOCK_SIZE)?;
         parity::repair(bytes, at, |frame| Frame::parse(frame, 0, seal).is_some())
@@ -331,7 +330,7 @@ impl<'a> Frame<'a> {
         Some(Self { batches: &bytes[from..from + summary.size], summary, crc })
     }
 
-    /// The first intact frame at or behind `from`, with its position.
+    /// The first intact frame at or after `from`, with its position.
     pub(super) fn search(file: &'a [u8], from: usize, seal: Seal) -> Option<(usize, Self)> {
         positions(file, from..file.len()).find_map(|at| Some((at, Self::parse(file, at, seal)?)))
     }
@@ -352,7 +351,7 @@ impl<'a> Frame<'a> {
     }
 }
 
-/// Bytes that a frame takes at most, however its copies lie.
+/// Upper bound on the size of a frame's copies, including alignment.
 pub(super) const fn most_size(line_count: usize, batches_size: usize, copies: usize) -> u64 {
     (copies * frame_size(line_count, batches_size) + SECTOR_SIZE) as u64
 }
@@ -384,7 +383,7 @@ pub(super) fn encode_frame(
     batches: impl Iterator<Item = impl Deref<Target = [u8]>>,
 ) -> (usize, u32) {
     let size: usize = lines.iter().map(Line::size).sum();
-    assert!(size <= MAX_BATCHES_SIZE && lines.len() <= MAX_ENTRY_COUNT, "a frame has a limit");
+    assert!(size <= MAX_BATCHES_SIZE && lines.len() <= MAX_ENTRY_COUNT, "frame is too large");
     assert!((1..=2).contains(&link.copies), "a frame is written once or twice");
     assert!(!has_parity || link.copies == 1, "parity replaces the second copy");
     let frame_size = frame_size(lines.len(), size);
@@ -405,7 +404,7 @@ pub(super) fn encode_frame(
     let mut tail = &mut rest[size..];
     [&*directory, TAIL_MARKER, summary].into_iter().for_each(|part| tail.put_slice(part));
 
-    // The checksum covers the seal in place of the head, which is as long as the seal's last field.
+    // The checksum covers the seal instead of the 8-byte head, so put the generation there for now.
     let (prefix, stand_in) = (seal.salt.to_le_bytes(), seal.generation.to_le_bytes());
     head.copy_from_slice(&stand_in);
     let (bytes, start) = (&mut out[..frame_size], batches_start(lines.len()));
@@ -427,18 +426,18 @@ pub(super) fn encode_frame(
     out[frame_size..second].fill(0);
     out.copy_within(..frame_size, second);
     let most = most_size(lines.len(), size, link.copies);
-    assert!((second + frame_size) as u64 <= most, "a frame takes no more than was reckoned");
+    assert!((second + frame_size) as u64 <= most, "frame exceeds its size bound");
     (second + frame_size, crc)
 }
 
-/// Where a frame stands among the others.
+/// A frame's place in the sequence of frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Link {
     /// Checksum of the frame before.
     pub(super) previous: u32,
     pub(super) sequence: u64,
-    /// Number of the first frame that still counts.
+    /// Number of the oldest frame that is still needed.
     pub(super) floor: u64,
-    /// How often it is written: twice where one corrupt sector must not look like a torn write.
+    /// Number of copies: 2 if one corrupt sector must not look like a torn write.
     pub(super) copies: usize,
 }

@@ -2,7 +2,7 @@
 //! segments.
 //!
 //! Large frames lie back to back in huge pages. The system then hands a direct write to the device
-//! as one piece, instead of one for every 4 KiB.
+//! as one piece, instead of one forevery 4 KiB.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -28,7 +28,7 @@ pub(super) struct FrameMemory {
     is_last_in_page: bool,
 }
 
-/// Counts until its last slice is dropped, on any thread.
+/// A heap-allocated frame. It counts as `allocated` until its last slice is dropped, on any thread.
 struct Allocation {
     bytes: Vec<u8>,
     allocated: Arc<AtomicUsize>,
@@ -39,8 +39,8 @@ impl FrameMemory {
         FrameMemory { limit, pages: Vec::new(), allocated: Arc::default(), is_last_in_page: false }
     }
 
-    /// Gives `write` at least `most` bytes, which hold anything, and returns as many as it says it
-    /// wrote. If they may be enough for a direct write, they begin at an aligned address.
+    /// Passes at least `most` bytes, not necessarily zeroed, to `write`, and returns as many as it
+    /// reports written. They are block-aligned if `most` is large enough for a direct write.
     pub(super) fn fill(&mut self, most: usize, write: impl FnOnce(&mut [u8]) -> usize) -> Bytes {
         let is_large = most >= MIN_DIRECT_SIZE;
         self.is_last_in_page = is_large && self.find_page(most).is_some();

@@ -1,4 +1,4 @@
-//! What a WAL's files hold, frame by frame, for whoever wants to corrupt them in a known way.
+//! Lists the frames of WAL files, so that tests can corrupt specific ones.
 
 use std::io;
 use std::ops::Range;
@@ -21,19 +21,19 @@ pub struct FrameFound {
     pub copies: Vec<Range<u64>>,
     /// Parity follows it, which repairs one corrupt block.
     pub has_parity: bool,
-    /// Nothing behind it proves that it was ever synced.
+    /// No later frame or header proves that it was synced.
     pub is_last: bool,
-    /// Offsets of which batches in it count: not below a floor, and of no partition that a later
-    /// frame invalidates.
+    /// Offset ranges of its live batches: those that are neither below the floor nor invalidated by
+    /// a later frame.
     pub batches: Vec<(PartitionKey, Range<u64>)>,
     sequence: u64,
     floor: u64,
 }
 
-/// Everything in a WAL directory that is intact and followed by nothing corrupt.
+/// Lists the headers and frames in a WAL directory, up to the first corrupt frame of each file.
 ///
 /// # Errors
-/// Whatever the storage reports.
+/// Any IO error.
 pub fn frames(storage: &dyn Storage, dir: &Path) -> io::Result<Vec<FrameFound>> {
     let mut all = Vec::new();
     for paths in file_pairs(storage, dir).map_err(io::Error::other)? {

@@ -1,23 +1,24 @@
-//! Small appends of many logs in one file, so that one sync makes all of them durable.
+//! The shared write-ahead log (WAL): one sync makes the small appends of many logs durable.
 //!
-//! A device syncs one file about as fast as another, and a thousand files a thousand times as
-//! slowly. So where many partitions get a little each, their batches are written twice: together
-//! as one frame to their shard's shared write-ahead log (WAL), which makes them durable, and later
-//! to their segments, with the next sync that goes to those or in the background. Until then,
-//! readers find them in the segments' buffers, which share the frame's memory.
+//! The cost of syncing grows with the number of files. So when many partitions each get small
+//! appends, their batches are written twice: together as one frame to their shard's WAL, which
+//! makes them durable, and later to their segments, with the next segment sync or in the
+//! background. Until then, readers find them in the segments' buffers, which share the frame's
+//! memory.
 //!
 //! A WAL has two files of a fixed size and fills them in turn. A file is used again when everything
-//! in it is synced to the segments, and the journal's marks say so. Until then a start [replays]
-//! what the segments may lack. The durability mark of a log follows its segment-synced end, since
-//! what is missing below the mark is corruption of segments.
+//! in it is synced to the segments, and the journal's marks say so. Until then startup [replays]
+//! the batches that the segments may lack. The durability mark of a log follows its segment-synced
+//! end, since batches missing from the segments below the mark count as corruption.
 //!
-//! The WAL knows nothing of truncation: the next startup would replay entries that were cut from
-//! the log. So before a log is cut, a durable *invalidation* cancels all of its earlier entries.
+//! The WAL knows nothing of truncation: the next startup would replay entries that were truncated
+//! from the log. So before a log is truncated, a durable *invalidation* cancels all of its earlier
+//! entries.
 //!
-//! Like the journal's store, this is without a thread and without a clock: [`Wal`] decides, what it
-//! hands out blocks. The form of the files is in `frame.rs`, the rules of reading them back in
-//! `recover.rs`. Its promise: what a round made durable is there after any crash, or the log is
-//! reported as faulty, or the start refused; and what was invalidated is not replayed.
+//! Like the journal's store, [`Wal`] has no thread or clock; it returns jobs that do the blocking
+//! IO. `frame.rs` has the file format and `recover.rs` the recovery rules. The guarantees: after
+//! any crash, batches that a round made durable are recovered, or their log is reported as faulty,
+//! or startup fails; and invalidated entries are not replayed.
 //!
 //! [replays]: replay
 

@@ -1,14 +1,14 @@
-//! Reads a pair of WAL files back: what was appended, what was never acknowledged, what is lost.
+//! WAL recovery: distinguishes valid frames, unacknowledged torn writes and lost frames.
 //!
 //! Writing and syncing alternate, one frame at a time, so an intact frame proves that every frame
 //! before it was synced, also those of the file before. From that follow the rules:
 //!
-//! * What follows the last intact frame is the torn rest of one write that nobody was told about,
-//!   or what an earlier use of the file left. It does not count. Where the last frame matters most,
-//!   it stands there twice, or has parity that repairs it.
-//! * Frames below the floor of any intact one count no more, corrupt or not.
-//! * A corrupt frame with an intact one behind it was acknowledged. A summary of it tells of which
-//!   partitions it was, and their logs are asked then; without one the file is refused.
+//! * Bytes after the last intact frame are an unacknowledged torn write or left over from an
+//!   earlier use of the file, and are ignored. A frame that must not be lost this way is written
+//!   twice, or with parity.
+//! * Frames below the floor of any intact frame are ignored, even if they are corrupt.
+//! * A corrupt frame before an intact one was acknowledged. If one of its summaries is intact, the
+//!   logs of its partitions are checked for the batches. Otherwise the file is rejected.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -36,8 +36,8 @@ pub(super) struct Piece {
     pub(super) batches: Option<Bytes>,
 }
 
-/// What still counts of each partition, in the order in which it was appended. Between two pieces
-/// lies what was synced in other ways.
+/// Each partition's live entries in append order. Offsets between two pieces were synced directly
+/// to the segments.
 pub(super) type Pieces = BTreeMap<PartitionKey, Vec<Piece>>;
 
 /// A file as it was read.
@@ -47,8 +47,8 @@ pub(super) struct Content {
     pub(super) bytes: Bytes,
 }
 
-/// Reads the files of one WAL, of which one or both may be missing. Also gives them in the order in
-/// which they were used.
+/// Reads the files of one WAL, of which one or both may be missing. Also returns them in the order
+/// in which they were used.
 ///
 /// # Errors
 /// `NewerFormat`, `Damaged`.
@@ -106,13 +106,13 @@ pub(super) fn recover(files: Vec<Content>) -> Result<(Pieces, Vec<Content>), Wal
     Ok((pieces, used.into_iter().map(|(_, file)| file).chain(unused).collect()))
 }
 
-/// What the files hold.
+/// The results of scanning the files.
 #[derive(Default)]
 struct Found {
     pieces: Pieces,
     /// The greatest floor of all intact frames.
     floor: u64,
-    /// Corrupt frames of which nothing tells what they held.
+    /// Corrupt frames without an intact summary.
     gone: Vec<(u64, WalError)>,
     /// The other corrupt frames, with their files and their numbers of entries.
     corrupt: Vec<(u64, PathBuf, usize)>,
@@ -148,9 +148,9 @@ impl Scan<'_> {
             let Some((position, frame)) = next else { break };
             let found = frame.summary.sequence;
             let end = position + frame.size();
-            assert!(end > self.at, "no frame is taken twice");
+            assert!(end > self.at, "the scan made no progress");
             if found < sequence {
-                // The other copy of one that was taken already.
+                // The second copy of a frame that was already read.
                 self.at = end;
                 continue;
             }
@@ -205,7 +205,7 @@ impl Scan<'_> {
         }
     }
 
-    /// Finds out what the corrupt frames of these numbers held, which lie before `upto`.
+    /// Records the corrupt frames `sequences`, which lie before `upto`, from their summaries.
     fn lose(&mut self, upto: usize, sequences: Range<u64>) {
         let range = self.at.min(upto)..upto;
         let found: BTreeMap<u64, Summary> = Summary::search(&self.file.bytes, range, self.seal)
@@ -225,7 +225,7 @@ impl Scan<'_> {
         }
     }
 
-    /// A write that was torn lies inside the file all the same: the space was there before.
+    /// Detects a truncated file. Space is preallocated, so even a torn frame ends inside the file.
     fn refuse_if_cut(&self, sequence: u64) -> Result<(), WalError> {
         let bytes = &self.file.bytes;
         let is_cut = |at: usize| {

@@ -26,7 +26,7 @@ use crate::storage::{Access, File, Storage};
 /// No WAL file gets longer than this; a longer one is not read into memory.
 pub const MAX_FILE_SIZE: u64 = 1 << 30;
 
-/// Marks that are journaled together.
+/// Maximum number of durability marks per journal write.
 const MARK_GROUP: usize = 10_000;
 
 /// Sectors of a file that may be unreadable before the whole file counts as unreadable.
@@ -40,19 +40,19 @@ const READ_SIZE: usize = 1 << 20;
 pub struct ReplayReport {
     /// Partitions that had entries in the WAL.
     pub partition_count: usize,
-    /// Logs that got batches back.
+    /// Number of logs that were brought up to the end of their WAL entries.
     pub replayed_count: usize,
     /// Logs whose batches in the WAL are lost. They are reported as faulty when they are opened.
     pub lost_count: usize,
 }
 
-/// Brings the logs of a directory up to what its WALs hold, notes that in the journal, and then
-/// removes the WAL files. A crash in between costs nothing: it is simply done again. To be done
-/// before any log is opened, and before there is a new WAL.
+/// Replays all WALs of a data directory into the logs, journals the new durability marks, and
+/// removes the WAL files. It is safe to repeat after a crash. Call it before opening any log or
+/// creating a WAL.
 ///
-/// `known` is what the journal holds and is kept up to date; `journal` makes records durable
-/// before it returns. Each log waits for syncs of its own, so that `thread_count` of them are
-/// brought up to date at a time.
+/// `known` is the journal's state and is kept up to date. `journal` must make its records durable
+/// before it returns. Each log needs its own syncs, so `thread_count` logs are replayed in
+/// parallel.
 ///
 /// # Errors
 /// See [`WalError`].
@@ -105,15 +105,15 @@ pub fn replay(
     for (key, durable_end) in marks {
         known.entry(key).or_default().mark = durable_end;
     }
-    // The older file of each WAL first: it holds what the other one may invalidate.
+    // Remove each WAL's older file first: the newer one may invalidate its entries.
     for path in outdated {
         remove(storage, &dir, &path)?;
     }
     Ok(report)
 }
 
-/// Removes the WAL files at a clean end: every log's segments are synced and its mark durable, so
-/// nothing in them counts any more. Where a header cannot be read they are left to the next start.
+/// Removes the WAL files at a clean shutdown, when all segments are synced and all marks durable.
+/// If a header is unreadable, the files are left for the next startup.
 ///
 /// # Errors
 /// See [`WalError`].
@@ -137,7 +137,7 @@ pub fn discard(data_dir: &DataDir) -> Result<(), WalError> {
     Ok(())
 }
 
-/// Which use of a file was its last; 0 if it was never used.
+/// The generation in a file's header; 0 if the file was never used.
 fn generation(storage: &dyn Storage, path: &Path) -> Result<u64, WalError> {
     let file = storage.open_file(path, Access::ReadOnly).map_err(io_error(path))?;
     let mut head = vec![0; file.size().min(FRAMES_START) as usize];
@@ -172,7 +172,7 @@ struct Behind {
     pieces: Vec<Piece>,
 }
 
-/// The logs that are behind, by what the journal knows.
+/// The logs whose WAL entries end beyond their durability mark.
 fn behind(
     data_dir: &DataDir,
     known: &BTreeMap<PartitionKey, PartitionDurable>,
@@ -187,7 +187,7 @@ fn behind(
             continue;
         }
         let path = data_dir.partition_path(key);
-        // One without a mark and without files was deleted since.
+        // A partition with neither a mark nor a directory has been deleted.
         if mark.is_some() || data_dir.storage().exists(&path).map_err(io_error(&path))? {
             let mark = mark.unwrap_or(0);
             found.push(Behind { key, config: config(key), mark, end, pieces });
@@ -196,8 +196,8 @@ fn behind(
     Ok(found)
 }
 
-/// Opens a log and appends what it lacks, as far as it takes it. Gives the end up to which it is
-/// intact and synced then.
+/// Opens a log and appends as many of its missing batches as possible. Returns the end up to which
+/// it is then intact and synced.
 fn extend(data_dir: &DataDir, behind: Behind) -> Result<u64, WalError> {
     let (storage, path) = (data_dir.storage(), data_dir.partition_path(behind.key));
     if !storage.exists(&path).map_err(io_error(&path))? {
@@ -205,7 +205,7 @@ fn extend(data_dir: &DataDir, behind: Behind) -> Result<u64, WalError> {
     }
     let mut log = match Log::open(storage.clone(), &path, behind.config, behind.mark) {
         Ok((log, _)) if log.faulty().is_none() => log,
-        // It says so again when its partition is opened.
+        // The corruption is reported when the partition is opened.
         Ok(_) | Err(LogError::StartUnknown { .. } | LogError::Corrupt { .. }) => return Ok(0),
         Err(error) => return Err(error.into()),
     };
@@ -213,7 +213,7 @@ fn extend(data_dir: &DataDir, behind: Behind) -> Result<u64, WalError> {
     Ok(log.sync_segments()?)
 }
 
-/// Does the work for all items, so many at a time.
+/// Runs `work` for all items on up to `thread_count` threads.
 fn on_threads<T: Send, R: Send>(
     thread_count: usize,
     items: Vec<T>,
@@ -238,7 +238,7 @@ fn on_threads<T: Send, R: Send>(
     })
 }
 
-/// Appends what lies behind the log's end, as far as it follows without a gap.
+/// Appends the batches after the log end, up to the first gap.
 fn append_missing(log: &mut Log, pieces: Vec<Piece>) -> Result<(), WalError> {
     for piece in pieces {
         if piece.end <= log.end() {
@@ -292,8 +292,8 @@ fn parse_name(name: &str) -> Option<(usize, usize)> {
     (slot < 2 && format!("{shard}-{slot}") == name).then_some((shard, slot))
 }
 
-/// Reads a file. A sector that the device cannot read becomes what is no part of any frame; a
-/// device that cannot read many is no device to trust.
+/// Reads a file. Unreadable sectors are filled with 0xff, so that they count as corrupt. Too many
+/// of them indicate a failing device, and are an error.
 fn read(storage: &dyn Storage, path: PathBuf) -> Result<Content, WalError> {
     let file = storage.open_file(&path, Access::ReadOnly).map_err(io_error(&path))?;
     let mut bytes = vec![0; file.size() as usize];

@@ -1,4 +1,4 @@
-//! What a WAL gives away to be done where blocking is allowed.
+//! The WAL's blocking jobs: writing a frame and preallocating space.
 
 use std::io::{self, IoSlice};
 use std::ops::Range;
@@ -26,7 +26,7 @@ pub struct WalRound {
     pub(super) prepared_end: u64,
 }
 
-/// What became of a [`WalRound`].
+/// The result of a [`WalRound`].
 #[derive(Debug)]
 #[must_use]
 pub struct WalDone {
@@ -34,7 +34,7 @@ pub struct WalDone {
 }
 
 impl WalRound {
-    /// Writes and syncs. A failure is final and is never tried again.
+    /// Writes and syncs. A failure is fatal and is never retried.
     pub fn run(self) -> WalDone {
         let result = self.write().and_then(|()| self.file.sync());
         WalDone { result: result.map_err(LogError::io(&self.path)) }
@@ -65,7 +65,7 @@ pub struct WalPreparation {
     pub(super) range: Range<u64>,
 }
 
-/// What became of a [`WalPreparation`].
+/// The result of a [`WalPreparation`].
 #[derive(Debug)]
 #[must_use]
 pub struct WalPrepared {
@@ -99,8 +99,8 @@ impl WalPreparation {
     }
 }
 
-/// Creates a file, and its directory with the first one. What an attempt left that found the disk
-/// full is replaced.
+/// Creates a WAL file and, if necessary, its directory. Replaces a file left by an attempt that
+/// failed on a full disk.
 fn create(storage: &dyn Storage, dir: &Path, path: &Path) -> io::Result<Arc<dyn File>> {
     if !storage.exists(dir)? {
         match storage.create_dir(dir) {

@@ -8,7 +8,7 @@ use crate::key::PartitionKey;
 /// One log is synced at a time, and two while more than this many wait.
 const BACKLOG: usize = 16;
 
-/// Synced logs whose marks are journaled together, unless the run ends before.
+/// Number of synced logs at which their marks are journaled even though the run has not ended.
 const MARK_GROUP: usize = 16;
 
 /// Runs of segment syncs: each syncs its logs first, then has all their marks journaled together.
@@ -48,7 +48,7 @@ impl SegmentSyncs {
         }
     }
 
-    /// The synced partitions of a run that is over. Under load a run may never end.
+    /// Takes the synced partitions once the run ends or a group is full: under load it may not end.
     pub(super) fn poll_marks(&mut self) -> Vec<PartitionKey> {
         let is_over = self.waiting.is_empty() && self.in_progress.is_empty();
         if is_over || self.synced.len() >= MARK_GROUP {

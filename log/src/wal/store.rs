@@ -1,5 +1,4 @@
-//! One shard's WAL: what waits to be appended, which file it goes to, and when a file is free
-//! again.
+//! One shard's WAL: the queue of appends, and the rotation and reuse of its two files.
 
 mod encoding;
 mod erasing;
@@ -26,7 +25,7 @@ use crate::storage::{File, Storage};
 /// Space is prepared in steps of at most this many bytes.
 const PREPARE_STEP: u64 = 1 << 20;
 
-/// Most bytes of a file that are kept for invalidations.
+/// Maximum bytes of a file that are kept for invalidations.
 const MAX_INVALIDATION_RESERVE: u64 = 64 << 10;
 
 /// The smallest size that a WAL works with, in bytes per file.
@@ -36,9 +35,9 @@ pub const MIN_FILE_SIZE: u64 = 16 << 10;
 pub const MAX_MEMORY_SIZE: usize = 64 << 20;
 
 const _: () =
-    assert!(MIN_FILE_SIZE / 8 >= most_size(1, 0, 2), "what is kept for invalidations takes one");
+    assert!(MIN_FILE_SIZE / 8 >= most_size(1, 0, 2), "the reserve must fit one invalidation");
 
-/// What is durable now.
+/// An item that a completed round has made durable.
 #[derive(Debug)]
 pub enum WalOutcome {
     /// A log's sync is done.
@@ -47,7 +46,7 @@ pub enum WalOutcome {
     Voided(PartitionKey),
 }
 
-/// What waits, or is in flight.
+/// A queued or in-flight WAL entry.
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "nearly all items are appends")]
 enum Item {
@@ -67,25 +66,25 @@ struct Slot {
     generation: u64,
     /// Number of its first frame.
     first: u64,
-    /// What it holds that no durable mark covers.
+    /// Partitions with entries that no durable mark covers yet.
     needed: BTreeMap<PartitionKey, Held>,
-    /// Whose marks cover what it holds. That does no harm, until a mark is lowered.
+    /// Partitions whose durable marks cover their entries, which matter again if a mark is lowered.
     covered: BTreeSet<PartitionKey>,
 }
 
-/// What a file holds of a partition and is needed for.
+/// A partition's entries in one file that are still needed.
 #[derive(Clone, Copy, Debug)]
 struct Held {
     end: u64,
     /// Number of the first frame that is needed for it.
     since: u64,
-    /// When the last of it came.
+    /// Tick of the latest append.
     tick: u64,
-    /// Bytes that came since a sync of its segments was last requested.
+    /// Bytes appended since a sync of its segments was last requested.
     size: u64,
 }
 
-/// A round that has not come back.
+/// The round in flight.
 #[derive(Debug)]
 struct InFlight {
     items: Vec<Item>,
@@ -107,21 +106,20 @@ struct Place {
 /// durable. The caller
 ///
 /// 1. gives it the jobs of logs whose [`SyncJob::is_wal_eligible`] says so, with [`Wal::add`];
-/// 2. polls [`Wal::poll_round`], runs it, hands the result to [`Wal::handle_done`] and what that
-///    gives to the logs; one round is out at a time, and what comes meanwhile waits for the next
-///    one;
-/// 3. runs the jobs of [`Wal::take_refused`], for which there is no space, as ever;
-/// 4. does the same with [`Wal::poll_preparation`] in the background;
-/// 5. syncs the segments of the logs of [`Wal::poll_segment_sync`], and tells of it with
+/// 2. polls [`Wal::poll_round`], runs it, hands the result to [`Wal::handle_done`] and passes the
+///    outcomes to the logs; one round is in flight at a time, and new jobs wait for the next one;
+/// 3. runs the jobs of [`Wal::take_refused`], for which there is no space, as ordinary syncs;
+/// 4. runs the jobs of [`Wal::poll_preparation`] in the background, and hands back their results;
+/// 5. syncs the segments of the logs of [`Wal::poll_segment_sync`], and reports that with
 ///    [`Wal::handle_segments_synced`]; then gives the marks of [`Wal::poll_marks`] to the journal,
-///    and tells of every mark that is durable there with [`Wal::note_mark`];
-/// 6. before it cuts a log, syncs the log's segments, makes its mark durable, and then invalidates
-///    its entries with [`Wal::invalidate`]; the same when a partition is forgotten;
+///    and reports every mark that is durable there with [`Wal::note_mark`];
+/// 6. before it truncates a log, syncs the log's segments, makes its mark durable, and then
+///    invalidates its entries with [`Wal::invalidate`]; the same when a partition is removed;
 /// 7. calls [`Wal::tick`] about once a second.
 #[derive(Debug)]
 pub struct Wal {
     storage: Arc<dyn Storage>,
-    /// Of the two slots' files.
+    /// Paths of the two slots' files.
     paths: [Arc<Path>; 2],
     salt: u64,
     file_size: u64,
@@ -137,12 +135,12 @@ pub struct Wal {
     preparing: Option<usize>,
     /// Number of the first frame that is needed, as of the last tick.
     floor: u64,
-    /// Number of the last frame that holds anything, and the floor that the last frame tells.
+    /// Number of the last nonempty frame. `told_floor` is the floor written in the last frame.
     last_filled: u64,
     told_floor: u64,
     /// When the last frame was written, if it was written only once.
     unconfirmed_since: Option<u64>,
-    /// Somebody had to be refused for want of space that can be prepared.
+    /// An item did not fit in the prepared space, so more should be prepared.
     wanted: bool,
     disk_full: bool,
     ticks: u64,
@@ -177,7 +175,7 @@ impl Wal {
         salt: u64,
         file_size: u64,
     ) -> Self {
-        assert!(file_size <= MAX_FILE_SIZE, "a start reads whole files");
+        assert!(file_size <= MAX_FILE_SIZE, "WAL file too large to read at startup");
         Self {
             storage,
             paths: [0, 1].map(|slot| file_path(dir, shard, slot).into()),
@@ -223,7 +221,7 @@ impl Wal {
     /// If the job is not eligible for the WAL.
     pub fn add(&mut self, key: PartitionKey, job: SyncJob) {
         assert!(job.is_wal_eligible(), "only small appends go to the WAL");
-        assert!(job.wal_size() <= MAX_BATCHES_SIZE, "one frame takes the whole job");
+        assert!(job.wal_size() <= MAX_BATCHES_SIZE, "the job exceeds one frame");
         self.waiting.push_back(Item::Append(key, job));
     }
 
@@ -238,8 +236,8 @@ impl Wal {
         false
     }
 
-    /// Whether a file may hold something of a partition, now or soon, that would count if the
-    /// partition's mark were lowered.
+    /// Whether a partition has written or pending entries that would be replayed if its durability
+    /// mark were lowered.
     #[must_use]
     pub fn holds(&self, key: PartitionKey) -> bool {
         let is_of = |item: &Item| matches!(item, Item::Append(of, _) if *of == key);
@@ -254,16 +252,16 @@ impl Wal {
         self.waiting.len()
     }
 
-    /// Whether a round has not come back.
+    /// Whether a round is in flight.
     #[must_use]
     pub fn has_round_in_flight(&self) -> bool {
         self.in_flight.is_some()
     }
 
-    /// The next round, unless one is out or nothing waits that has space. A frame without anything
-    /// in it follows once nothing before is needed, or nothing in the other file, and says so: what
-    /// is corrupted or overwritten there afterwards is no loss. One also follows a last frame that
-    /// has a single copy after a tick, to show that it was synced.
+    /// Returns the next round, unless one is in flight or no queued item fits. An empty frame is
+    /// written to record the floor once all earlier frames, or all in the other file, are obsolete,
+    /// so that recovery ignores their corruption or overwriting. An empty frame also follows a
+    /// single-copy last frame after a tick, to prove that it was synced.
     pub fn poll_round(&mut self) -> Option<WalRound> {
         self.turn_to_erase();
         let last_filled = self.last_filled.max(1);
@@ -284,7 +282,7 @@ impl Wal {
             }
         };
         let (items, lines, batches_size) = self.take_items(space);
-        assert!(tells || !items.is_empty(), "there is space for one");
+        assert!(tells || !items.is_empty(), "no item fits in the space that was found");
         let round = self.encode(items, &lines, batches_size);
         self.check();
         Some(round)
@@ -295,21 +293,21 @@ impl Wal {
         std::mem::take(&mut self.refused)
     }
 
-    /// Takes in what a round did. Returns what is durable by it.
+    /// Applies the result of a round. Returns the items that it made durable.
     ///
     /// # Errors
-    /// What it failed with. The process has to end then.
+    /// The round's IO error. The process has to exit.
     ///
     /// # Panics
-    /// If no round is out.
+    /// If no round is in flight.
     pub fn handle_done(&mut self, done: WalDone) -> LogResult<Vec<WalOutcome>> {
         let round = self.in_flight.take();
-        assert!(round.is_some(), "only the round that is out comes back");
+        assert!(round.is_some(), "no round is in flight");
         let Some(InFlight { items, place, mut batches }) = round else { return Ok(Vec::new()) };
-        assert_eq!(self.place.sequence, place.sequence + 1, "one round is out at a time");
+        assert_eq!(self.place.sequence, place.sequence + 1, "more than one round is in flight");
         match done.result {
-            // Some file systems never overwrite in place. The next frame goes where this one would
-            // have gone.
+            // A copy-on-write file system can be full even in preallocated space. The next frame
+            // reuses this one's position and number.
             Err(LogError::Shortage { .. }) => {
                 self.place = place;
                 // A tick may have counted this frame as one that was written.
@@ -344,17 +342,17 @@ impl Wal {
         let Place { position, sequence, .. } = self.place;
         let (slot, other) = (&self.slots[self.current], &self.slots[1 - self.current]);
         let follows = slot.generation == other.generation + 1;
-        assert!(slot.generation == 0 || follows, "a start knows which file was used last");
+        assert!(slot.generation == 0 || follows, "file generations are not consecutive");
         let is_open = |slot: &Slot| slot.file.is_some() == (slot.prepared_end > 0);
-        assert!(self.slots.iter().all(is_open), "what is prepared can be written to");
-        assert!(position >= FRAMES_START, "no frame comes over a header");
+        assert!(self.slots.iter().all(is_open), "file handle and prepared space disagree");
+        assert!(position >= FRAMES_START, "a frame overlaps the header");
         assert!(position <= slot.prepared_end.max(FRAMES_START), "frames lie in prepared space");
-        assert!(slot.first <= sequence, "a file begins with a frame that was numbered");
-        assert!(self.last_filled <= sequence, "what was filled was numbered");
-        assert!(self.floor <= sequence, "a frame that is still to come counts");
-        assert!(self.told_floor <= self.floor, "what no longer counts stays so");
+        assert!(slot.first <= sequence, "the file's first frame is in the future");
+        assert!(self.last_filled <= sequence, "the last nonempty frame is in the future");
+        assert!(self.floor <= sequence, "floor beyond the next frame");
+        assert!(self.told_floor <= self.floor, "floor below the written floor");
         let needed = |slot: &Slot| slot.needed.values().all(|held| held.since >= self.floor);
-        debug_assert!(self.slots.iter().all(needed), "what is needed counts");
+        debug_assert!(self.slots.iter().all(needed), "a needed frame is below the floor");
     }
 
     fn forget(&mut self, key: PartitionKey) {
@@ -366,18 +364,19 @@ impl Wal {
 
     // ---- space ----------------------------------------------------------------------------------
 
-    /// Bytes of each file that only invalidations may use: cuts must not wait for what they hinder.
+    /// Bytes of each file reserved for invalidations, so that a full WAL cannot block a truncation.
     fn invalidation_reserve(&self) -> u64 {
         (self.file_size / 8).min(MAX_INVALIDATION_RESERVE)
     }
 
-    /// Turns to the other file if this one is full. Bytes that the next frame may take.
+    /// Switches files if the current one is full. Returns the bytes available for the next frame.
     fn find_space(&mut self) -> Option<u64> {
         let invalidations_only =
             self.waiting.iter().all(|item| matches!(item, Item::Invalidation(_)));
         let reserve = match invalidations_only {
             false => self.invalidation_reserve(),
-            // One more frame has to say that the other file is free, before that is used again.
+            // Keep space for the frame that must record the new floor before the other file's
+            // reuse.
             true if self.floor < self.slots[self.current].first => most_size(0, 0, 2),
             true => 0,
         };
@@ -394,8 +393,8 @@ impl Wal {
         (space >= need).then(|| space - reserve)
     }
 
-    /// Whether nothing in the other file is needed any more, and a start would know it although the
-    /// first write there were torn.
+    /// Whether the other file can be reused: its entries are obsolete, and a written floor proves
+    /// that to recovery even if the first new write to it is torn.
     fn may_turn(&self, need: u64) -> bool {
         let other = &self.slots[1 - self.current];
         let is_free = other.needed.is_empty() && self.told_floor >= self.slots[self.current].first;
@@ -405,7 +404,7 @@ impl Wal {
     }
 
     fn turn(&mut self) {
-        assert!(self.in_flight.is_none(), "a file is not left while it is written to");
+        assert!(self.in_flight.is_none(), "switching files during a round");
         let before = self.slots[self.current].generation;
         self.current = 1 - self.current;
         let slot = &mut self.slots[self.current];
@@ -429,7 +428,7 @@ impl Wal {
         }
     }
 
-    /// What waits, in order, as much as fits one frame and the free space.
+    /// Dequeues as many items, in order, as fit in one frame and in `space`.
     fn take_items(&mut self, space: u64) -> (Vec<Item>, Vec<Line>, usize) {
         let count = self.waiting.len().min(MAX_ENTRY_COUNT);
         let (mut items, mut lines) = (Vec::with_capacity(count), Vec::with_capacity(count));
@@ -453,7 +452,7 @@ impl Wal {
         (items, lines, size)
     }
 
-    /// Space to prepare, if there soon is need of it and none is being prepared.
+    /// Returns a job that preallocates or erases space, if one is due and none is in flight.
     pub fn poll_preparation(&mut self) -> Option<WalPreparation> {
         let begun = self.wanted || self.slots[0].file.is_some();
         if self.preparing.is_some() || self.disk_full || !begun || !self.is_on() {
@@ -483,17 +482,17 @@ impl Wal {
         })
     }
 
-    /// Takes in what a preparation did. A full disk is no error: jobs that find no space bypass the
-    /// WAL.
+    /// Applies the result of a preparation. A full disk is not an error: jobs that find no space
+    /// bypass the WAL.
     ///
     /// # Errors
-    /// What it failed with otherwise. The process has to end then.
+    /// Any other IO error. The process has to exit.
     ///
     /// # Panics
-    /// If no preparation is out.
+    /// If no preparation is in flight.
     pub fn handle_prepared(&mut self, prepared: WalPrepared) -> LogResult<()> {
         let at = self.preparing.take();
-        assert!(at.is_some(), "only the preparation that is out comes back");
+        assert!(at.is_some(), "no preparation is in flight");
         let slot = &mut self.slots[at.unwrap_or_default()];
         let is_erasure = prepared.end <= slot.prepared_end;
         let file = match prepared.result {
@@ -507,14 +506,14 @@ impl Wal {
             Ok(_) if is_erasure => return Ok(()),
             result => result?,
         };
-        assert!(prepared.end <= self.file_size, "a file has a limit");
+        assert!(prepared.end <= self.file_size, "prepared beyond the file size");
         slot.file = Some(file);
         slot.prepared_end = prepared.end;
         Ok(())
     }
 }
 
-/// Where a file of a WAL lies.
+/// The path of a WAL file.
 pub(super) fn file_path(dir: &Path, shard: usize, slot: usize) -> PathBuf {
     dir.join(format!("{shard}-{slot}"))
 }

@@ -1,4 +1,4 @@
-//! Frames and files: what comes back of them, torn, corrupt, used again.
+//! Tests of WAL recovery with torn, corrupt and reused files.
 
 mod single_replica;
 
@@ -91,7 +91,7 @@ fn read(files: &[&[u8]]) -> Result<Pieces, WalError> {
     Ok(recover(files.iter().enumerate().map(content).collect())?.0)
 }
 
-/// Some frames; the last one stands there `copies` times.
+/// A file with several frames. The last one is written `copies` times.
 fn sample(copies: usize) -> Writer {
     let mut writer = Writer::new(SEAL, 1, 0);
     writer.write(1, &[(0, 0, 100), (1, 0, 700)]);
@@ -107,7 +107,7 @@ fn ends(pieces: &Pieces, partition: u32) -> Vec<u64> {
     pieces.get(&key(partition)).into_iter().flatten().map(|piece| piece.end).collect()
 }
 
-/// Whether every piece is named that should be; `true` if also its bytes are there.
+/// Asserts that every expected piece is listed. Returns `true` if all have their batches too.
 fn check(found: &Pieces, expected: &Pieces, what: &str) -> bool {
     let keys = |pieces: &Pieces| pieces.keys().copied().collect::<Vec<_>>();
     assert_eq!(keys(found), keys(expected), "{what}");
@@ -125,20 +125,20 @@ fn check(found: &Pieces, expected: &Pieces, what: &str) -> bool {
 }
 
 #[test]
-fn what_was_written_is_read() {
+fn written_frames_are_recovered() {
     let pieces = read(&[&sample(1).file()]).expect("valid");
     assert_eq!(ends(&pieces, 0), [1, 2, 3, 4]);
     assert_eq!(ends(&pieces, 1), [1, 2]);
     assert_eq!(ends(&pieces, 2), [1, 2]);
     assert_eq!(ends(&pieces, 3), [2], "what was before the invalidation is gone");
-    let batches = pieces[&key(2)][1].batches.clone().expect("there");
+    let batches = pieces[&key(2)][1].batches.clone().expect("exists");
     assert_eq!(batches, (0..200).map(|i| (i + 1) as u8 ^ 2).collect::<Vec<_>>());
     assert!(read(&[]).expect("nothing").is_empty());
     assert!(read(&[&[0; 4096], &[]]).expect("unused").is_empty());
 }
 
 #[test]
-fn a_file_cut_anywhere_is_refused_or_has_a_torn_end() {
+fn write_torn_at_any_byte_recovers_a_prefix() {
     let whole = sample(1);
     let mut before = Writer::new(SEAL, 1, 0);
     before.write(1, &[(0, 0, 100), (1, 0, 700)]);
@@ -156,13 +156,13 @@ fn a_file_cut_anywhere_is_refused_or_has_a_torn_end() {
 }
 
 #[test]
-fn any_flipped_bit_is_named_or_refused() {
+fn flipped_bit_is_reported_unless_it_is_in_a_single_copy_last_frame() {
     for copies in [1, 2] {
         let file = sample(copies).file();
         let expected = read(&[&file]).expect("valid");
         let mut without_last = expected.clone();
         for partition in [0, 2] {
-            without_last.get_mut(&key(partition)).expect("there").pop();
+            without_last.get_mut(&key(partition)).expect("exists").pop();
         }
         let last = file.iter().rposition(|byte| *byte != 0).expect("frames");
         let (mut lost, mut refused, mut dropped) = (0, 0, 0);
@@ -173,7 +173,7 @@ fn any_flipped_bit_is_named_or_refused() {
             match read(&[&corrupted]) {
                 Ok(found) if copies == 1 && ends(&found, 0).len() == 3 => {
                     check(&found, &without_last, &what);
-                    assert!(position + 500 > last, "{what} is vouched for");
+                    assert!(position + 500 > last, "{what} is not in the last frame");
                     dropped += 1;
                 }
                 Ok(found) => lost += u32::from(!check(&found, &expected, &what)),
@@ -181,14 +181,14 @@ fn any_flipped_bit_is_named_or_refused() {
                 Err(error) => panic!("{what}: {error}"),
             }
         }
-        assert!(lost > 1000, "{lost} of single frames");
+        assert!(lost > 1000, "only {lost} flips lost a single-copy frame");
         assert_eq!(refused, 0, "a summary is left");
         assert_eq!(dropped > 0, copies == 1);
     }
 }
 
 #[test]
-fn a_lost_sector_is_named_or_refused() {
+fn lost_sector_is_harmless_or_reported_or_rejects_the_file() {
     let file = sample(2).file();
     let expected = read(&[&file]).expect("valid");
     let (mut lost, mut refused, mut whole) = (0, 0, 0);
@@ -210,7 +210,7 @@ fn a_lost_sector_is_named_or_refused() {
 }
 
 #[test]
-fn what_lies_below_the_floor_is_no_loss() {
+fn corruption_below_the_floor_is_ignored() {
     let mut writer = Writer::new(SEAL, 1, 0);
     for base in 0..8 {
         writer.write(1, &[(0, base, 40), (1, base, 40)]);
@@ -247,7 +247,7 @@ fn pair() -> (Writer, Writer) {
 }
 
 #[test]
-fn the_next_file_vouches_for_the_last_frame() {
+fn next_files_header_reveals_a_corrupt_last_frame() {
     let (first, second) = pair();
     let (mut file, second) = (first.file(), second.file());
     let expected = read(&[&file, &second]).expect("valid");
@@ -255,16 +255,16 @@ fn the_next_file_vouches_for_the_last_frame() {
     assert_eq!(read(&[&second, &file]).expect("in any order"), expected);
     let last = first.bytes.len() - 100;
     file[last] ^= 1;
-    let found = read(&[&file, &second]).expect("named");
+    let found = read(&[&file, &second]).expect("the loss is reported");
     assert!(!check(&found, &expected, "the last frame is corrupt"));
     file[last - 500..last + 100].fill(0);
     assert!(matches!(read(&[&file, &second]), Err(WalError::Damaged { .. })));
-    // Half a use is as good as none.
+    // The newer file is also valid without the older one.
     assert_eq!(ends(&read(&[&second]).expect("the older one was removed"), 0), [5]);
 }
 
 #[test]
-fn headers_are_told_apart() {
+fn corrupt_missing_duplicate_and_newer_headers_are_distinguished() {
     let (first, second) = pair();
     let (first, second) = (first.file(), second.file());
     let with = |at: usize, bytes: &[u8]| {
@@ -289,7 +289,7 @@ fn headers_are_told_apart() {
 }
 
 #[test]
-fn what_an_earlier_use_left_does_not_count() {
+fn old_frames_in_a_reused_file_are_ignored() {
     let (first, second) = pair();
     let seal = Seal { generation: 3, ..SEAL };
     let mut third = Writer::new(seal, second.link.sequence, second.link.previous);
@@ -305,7 +305,7 @@ fn what_an_earlier_use_left_does_not_count() {
 }
 
 #[test]
-fn what_a_client_wrote_is_not_taken_for_a_frame() {
+fn frame_forged_inside_a_record_is_ignored() {
     let mut forged = Writer::new(Seal { salt: 5, ..SEAL }, 2, 0);
     forged.write(1, &[(9, 0, 50)]);
     let forged = forged.bytes[FRAMES_START as usize..].to_vec();
@@ -319,7 +319,7 @@ fn what_a_client_wrote_is_not_taken_for_a_frame() {
 
 /// The corpus of the fuzz target is two files of a WAL, one after the other.
 #[test]
-fn the_corpus_is_what_is_written_today() {
+fn fuzz_corpus_matches_the_current_format() {
     let (mut first, batch) = (Writer::new(SEAL, 1, 0), corpus_batch());
     let write = |writer: &mut Writer, copies: usize, base: u64| {
         let kind = |end| Kind::Batches { base, end, size: batch.len() as u32 };
@@ -370,18 +370,18 @@ fn copies_share_no_sector() {
     }
 }
 
-/// Appends a batch and gives the sync that it needs.
+/// Appends a batch and returns its sync job.
 fn append(log: &mut Log) -> SyncJob {
     let (mut batch, _) = Batch::parse(corpus_batch().into()).expect("a batch");
     batch.stamp(log.end(), 1);
     log.append(&[batch]).expect("a healthy disk");
-    log.poll_sync().expect("there is news")
+    log.poll_sync().expect("a sync is due")
 }
 
-/// The frame that follows one for which there was no space has its number, and must count although
-/// time passed in between.
+/// After a write fails on a full disk, the next frame reuses its number. A tick in between must not
+/// move the floor past that frame.
 #[test]
-fn what_follows_a_full_disk_counts() {
+fn frame_written_after_a_full_disk_is_recovered() {
     let disk = MemoryStorage::new(0);
     let config = LogConfig { carry_max_size: 1 << 10, ..LogConfig::default() };
     disk.create_dir(Path::new("/log")).expect("a healthy disk");
@@ -411,7 +411,7 @@ fn what_follows_a_full_disk_counts() {
     };
     let end = append_to_wal(&mut wal);
     wal.note_mark(key(0), end);
-    assert!(wal.invalidate(key(0)), "it is held");
+    assert!(wal.invalidate(key(0)), "the WAL has entries of the partition");
     let _lost = wal.poll_round().expect("an invalidation");
     wal.tick();
     let full = LogError::io(dir)(io::ErrorKind::StorageFull.into());

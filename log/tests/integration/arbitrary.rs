@@ -38,7 +38,7 @@ fn intact() -> Vec<(String, Vec<u8>)> {
 }
 
 #[test]
-fn recovery_keeps_its_promises_on_arbitrary_bytes() {
+fn recovery_invariants_hold_for_arbitrary_bytes() {
     let files = intact();
     let files: Vec<(&str, Vec<u8>)> = files.iter().map(|(n, c)| (n.as_str(), c.clone())).collect();
     inputs::recover(&inputs::join(14, &files));
@@ -60,7 +60,7 @@ fn recovery_keeps_its_promises_on_arbitrary_bytes() {
     }
 }
 
-/// Changes one thing; positions near the beginning are likelier, for that is where the batches are.
+/// Applies one random mutation, most likely near the start of the file, where the batches are.
 fn corrupt(content: &mut Vec<u8>, random: &mut Random) {
     let near = random.below(content.len().max(1) as u64);
     let at = (if random.chance(60) { near % 1100 } else { near }) as usize;

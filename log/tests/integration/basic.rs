@@ -58,7 +58,7 @@ fn an_empty_log_is_one_empty_file() {
     let (bench, log) = bench();
     assert_eq!((log.start(), log.durable_end(), log.end()), (0, 0, 0));
     assert_eq!(bench.names(), ["00000000000000000000.log"]);
-    assert_eq!(std::fs::metadata(bench.path.join(&bench.names()[0])).expect("there").len(), 0);
+    assert_eq!(std::fs::metadata(bench.path.join(&bench.names()[0])).expect("exists").len(), 0);
     assert!(log.view().read(0, 100, true, 0).expect("empty").is_empty());
     let mut log = bench.reopen(log);
     assert!(log.poll_sync().is_none());
@@ -144,7 +144,7 @@ fn a_batch_larger_than_a_segment_gets_its_own() {
 }
 
 #[test]
-fn what_does_not_continue_the_log_is_refused() {
+fn append_with_a_wrong_offset_or_lower_epoch_is_rejected() {
     let (_bench, mut log) = bench();
     fill(&mut log, 1);
     for wrong in [
@@ -180,7 +180,7 @@ fn truncation_cuts_segments_epochs_and_producers() {
 }
 
 #[test]
-fn truncation_inside_a_batch_is_refused() {
+fn truncation_inside_a_batch_is_rejected() {
     let (_bench, mut log) = bench();
     fill(&mut log, 3);
     let result = log.truncate(15);
@@ -224,7 +224,7 @@ fn a_restart_begins_empty_at_the_offset() {
 }
 
 #[test]
-fn a_restart_takes_over_what_is_known_of_producers() {
+fn log_restart_inherits_the_leaders_producer_state() {
     let (_leaders, mut leader) = bench();
     let batch = |base, id, sequence| BatchSpec::new(base, 10).producer(id, 0, sequence).batch();
     let all = [(0, 1, 0), (10, 2, 0), (20, 1, 10), (30, 3, 0), (40, 1, 20)];
@@ -277,7 +277,7 @@ fn retention_by_age_drops_expired_segments_even_the_active_one() {
     let newest_of_first = 1_000_000 + 140;
     assert_eq!(log.retain(newest_of_first + 1000, 400).expect("retained"), None);
     assert_eq!(log.retain(newest_of_first + 1001, 400).expect("retained"), Some(150));
-    assert_eq!(log.retain(i64::MAX, 399).expect("retained"), Some(300), "not what is undecided");
+    assert_eq!(log.retain(i64::MAX, 399).expect("retained"), Some(300), "keeps undecided batches");
     assert_eq!(log.retain(i64::MAX, 400).expect("retained"), Some(400));
     assert_eq!(log.retain(i64::MAX, 400).expect("retained"), None);
     run_background(&mut log);
@@ -302,7 +302,7 @@ fn retention_by_size_keeps_at_least_that_much() {
 }
 
 #[test]
-fn retention_by_a_size_of_nothing_drops_everything() {
+fn zero_retention_size_drops_all_segments() {
     let (_bench, mut log) = bench();
     fill(&mut log, 60);
     sync(&mut log);
@@ -313,7 +313,7 @@ fn retention_by_a_size_of_nothing_drops_everything() {
 }
 
 #[test]
-fn records_without_a_time_expire_by_the_time_of_their_file() {
+fn retention_uses_the_file_time_for_records_without_timestamps() {
     let (bench, mut log) = bench();
     for offset in 0..40 {
         log.append(&[BatchSpec::new(offset, 1).timestamp(-1).batch()]).expect("appended");
@@ -330,7 +330,7 @@ fn records_without_a_time_expire_by_the_time_of_their_file() {
 }
 
 #[test]
-fn records_without_a_time_wait_for_compaction_by_the_time_of_their_file() {
+fn compaction_lag_uses_the_file_time_for_records_without_timestamps() {
     let (bench, mut log) = bench();
     log.set_config(LogConfig { segment_ms: Some(0), ..small_config() });
     for offset in 0..3 {
@@ -346,7 +346,7 @@ fn records_without_a_time_wait_for_compaction_by_the_time_of_their_file() {
 }
 
 #[test]
-fn records_without_a_time_roll_by_the_age_of_their_segment() {
+fn roll_uses_the_segment_age_for_records_without_timestamps() {
     for timestamps in [[-1, -1, -1], [1000, -1, -1], [-1, 1000, 1000]] {
         let (bench, mut log) = bench();
         log.set_config(LogConfig { segment_ms: Some(5_000), ..small_config() });
@@ -382,7 +382,7 @@ fn producer_states_survive_a_restart() {
         std::fs::write(bench.path.join(name), b"garbage").expect("written");
     }
     let (log, _) = open(&bench.storage, &bench.path, &bench.config, 100);
-    assert_eq!(log.producers(), &before, "found again from the batches");
+    assert_eq!(log.producers(), &before, "rebuilt from the batches");
 }
 
 #[test]
@@ -457,7 +457,7 @@ fn corrupt(memory: &MemoryStorage) {
 }
 
 #[test]
-fn reads_never_serve_corruption_and_the_log_hears_of_it() {
+fn read_of_a_corrupt_batch_fails_and_is_reported_to_the_log() {
     let (memory, mut log) = rolled();
     corrupt(&memory);
     let view = log.view();
@@ -467,7 +467,7 @@ fn reads_never_serve_corruption_and_the_log_hears_of_it() {
         matches!(&read, Err(LogError::Corrupt { offsets, .. }) if *offsets == (50..60)),
         "{read:?}"
     );
-    assert_eq!(view.read(60, 1, true, 200).expect("the one behind").next_offset, 70);
+    assert_eq!(view.read(60, 1, true, 200).expect("the next batch").next_offset, 70);
     log.tick(0);
     assert!(matches!(log.corrupt(), [found] if *found == (50..60)), "{:?}", log.corrupt());
     run_background(&mut log);
@@ -475,7 +475,7 @@ fn reads_never_serve_corruption_and_the_log_hears_of_it() {
 }
 
 #[test]
-fn sealing_reads_what_was_found_on_the_disk() {
+fn sealing_verifies_recovered_batches() {
     let (memory, log) = rolled();
     let mark = log.durable_end();
     drop(log);
@@ -490,10 +490,9 @@ fn sealing_reads_what_was_found_on_the_disk() {
     fill(&mut log, 1);
 }
 
-/// A segment that was created for nothing may come back after a power loss: not where it would hide
-/// what was appended since.
+/// The unused segment of a failed roll must not reappear after a power loss and hide later appends.
 #[test]
-fn a_roll_that_found_no_space_leaves_nothing_behind() {
+fn roll_that_fails_on_a_full_disk_leaves_no_segment() {
     for seed in 0..40 {
         let simulated = Arc::new(MemoryStorage::new(seed));
         let path = std::path::Path::new("/p");

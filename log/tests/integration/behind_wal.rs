@@ -1,4 +1,4 @@
-//! How a log writes its segment while the WAL does its syncs: through a buffer.
+//! Tests of the segment write buffer, which a log uses while the WAL makes its batches durable.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -48,7 +48,7 @@ impl Fixture {
         fixture
     }
 
-    /// Returns how many operations of the disk that took.
+    /// Appends a batch, and returns the number of disk operations that this took.
     fn append(&mut self, size: usize) -> u64 {
         let (offset, before) = (self.log.end(), self.disk.operation_count());
         let batch = BatchSpec::new(offset, 1).body(vec![offset as u8 | 0x80; size]).batch();
@@ -57,7 +57,7 @@ impl Fixture {
         self.disk.operation_count() - before
     }
 
-    /// As `append`, and makes the batch durable.
+    /// Like `append`, and makes the batch durable.
     fn commit(&mut self, size: usize) -> u64 {
         let count = self.append(size);
         self.sync();
@@ -95,7 +95,7 @@ impl Fixture {
         while let Some(behind) = self.batches.get(count).and_then(|it| rest.strip_prefix(&it[..])) {
             (rest, count) = (behind, count + 1);
         }
-        assert!(rest.iter().all(|byte| *byte == 0), "behind {count} batches");
+        assert!(rest.iter().all(|byte| *byte == 0), "nonzero bytes after {count} batches");
         count
     }
 }
@@ -114,7 +114,7 @@ fn a_segment_behind_the_wal_grows_in_steps_that_follow_its_load() {
     while fixture.content().len() == 3072 << 10 {
         fixture.commit(15_000);
     }
-    assert!(fixture.content().len() <= (3072 + 24) << 10, "a quiet log starts again");
+    assert!(fixture.content().len() <= (3072 + 24) << 10, "an idle log's step is reset");
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn allocated_space_is_cleared_in_large_steps_after_a_restart() {
     let mut fixture = Fixture::new();
     (0..40).for_each(|_| _ = fixture.commit(15_000));
     let mark = fixture.log.close().expect("closed");
-    // Nobody knows any more that it holds only zeros.
+    // After a restart, the allocated space is not known to contain only zeros.
     fixture.log = reopen(&fixture.disk, mark);
     assert!(fixture.append(15_000) > 1);
     assert!((0..15).all(|_| fixture.append(15_000) == 1), "only the batch's write");
@@ -304,7 +304,7 @@ fn a_busy_log_can_use_the_last_free_space() {
 }
 
 #[test]
-fn only_what_was_written_since_the_last_sync_is_assumed_to_be_in_memory() {
+fn only_unsynced_batches_are_assumed_to_be_resident() {
     let mut fixture = Fixture::new();
     (0..20).for_each(|_| _ = fixture.commit(1000));
     fixture.disk.set_resident(false);

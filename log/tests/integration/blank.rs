@@ -1,4 +1,4 @@
-//! Logs that have never held a batch, in memory and not.
+//! Tests of blank logs, which have never held a batch, both loaded and unloaded.
 
 use synod_log::{LazyLog, Log, LogConfig};
 

@@ -1,5 +1,4 @@
-//! Directories that no single fault leaves: several files corrupted at once, or files of two
-//! copies.
+//! Recovery from combined faults: several corrupt files, or files mixed from two copies of a log.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -40,7 +39,7 @@ fn epochs(storage: &Arc<dyn Storage>, config: &LogConfig) {
 }
 
 /// Corrupts the epoch of the batch at `offset` and the history from entry `entry` on, and returns
-/// what the log takes for corrupt when it opens.
+/// the range that recovery reports as corrupt.
 fn corrupt(segment_size: u32, offset: u64, flip: u8, entry: u64) -> (u64, u64) {
     let (memory, storage) = disk();
     let segment_size = segment_size.try_into().expect("not zero");
@@ -55,7 +54,7 @@ fn corrupt(segment_size: u32, offset: u64, flip: u8, entry: u64) -> (u64, u64) {
     assert!(report.epochs_rebuilt);
     assert_eq!(log.corrupt(), report.faulty);
     let [Range { start: from, end }] = report.faulty[..] else { panic!("one range: {report:?}") };
-    // What is given up from there on can be appended again.
+    // After a truncation, the lost batches can be appended again.
     log.truncate(from).expect("truncated");
     let epoch = |offset| 1 + offset as i32 / 10;
     let batches = (from..30).map(|at| BatchSpec::new(at, 1).leader_epoch(epoch(at)).batch());
@@ -68,12 +67,11 @@ fn corrupt(segment_size: u32, offset: u64, flip: u8, entry: u64) -> (u64, u64) {
 #[test]
 fn a_corrupt_leader_epoch_is_found_though_the_history_is_corrupt_too() {
     let (one_segment, sealed) = (16_384, 4000);
-    // The batch that begins the last known epoch, in a segment that is walked and in one that is
-    // not.
+    // The first batch of the last known epoch, in a scanned segment and in a sealed one.
     assert_eq!(corrupt(one_segment, 10, 4, 2), (10, 30));
     assert_eq!(corrupt(sealed, 10, 4, 2), (10, 11));
     assert_eq!(corrupt(sealed, 10, 3, 2), (10, 11));
-    // Behind it, nobody can tell whether the higher epoch is corrupt or the lower one.
+    // For later batches, recovery cannot tell whether the higher or the lower epoch is corrupt.
     assert_eq!(corrupt(sealed, 15, 4, 2), (15, 17));
     assert_eq!(corrupt(sealed, 15, 3, 2), (15, 16));
     assert_eq!(corrupt(sealed, 15, 3, 1), (10, 16));
@@ -81,7 +79,7 @@ fn a_corrupt_leader_epoch_is_found_though_the_history_is_corrupt_too() {
 }
 
 #[test]
-fn a_history_that_lost_its_content_costs_no_batch() {
+fn zeroed_epoch_history_is_rebuilt_without_losing_batches() {
     let (memory, storage) = disk();
     let config = small_config();
     epochs(&storage, &config);
@@ -93,7 +91,7 @@ fn a_history_that_lost_its_content_costs_no_batch() {
 }
 
 #[test]
-fn a_segment_of_a_copy_that_rolled_later_ends_where_the_next_one_begins() {
+fn overlong_segment_from_another_copy_ends_at_the_next_segments_base() {
     let fill = |segment_size: u32| {
         let (memory, storage) = disk();
         let segment_size = segment_size.try_into().expect("not zero");
@@ -119,7 +117,7 @@ fn a_segment_of_a_copy_that_rolled_later_ends_where_the_next_one_begins() {
 }
 
 #[test]
-fn a_cut_goes_by_the_batches_where_the_index_is_another_ones() {
+fn truncation_uses_batch_headers_when_the_index_is_from_another_log() {
     let fill = |sizes: [usize; 3]| {
         let (memory, storage) = disk();
         let config = LogConfig {

@@ -1,4 +1,4 @@
-//! A log that is cut, or loses power, while a compaction is out.
+//! Tests of truncation and power loss during a compaction.
 
 use std::sync::Arc;
 
@@ -41,8 +41,8 @@ fn begun_on(storage: Arc<dyn Storage>) -> (Arc<dyn Storage>, LogConfig, Log, Com
     (storage, config, log, compaction)
 }
 
-/// What stays if only the last of so many batches does. Of ten, each segment is written again by
-/// itself; of thirty, all three become one.
+/// A filter that keeps the last of every `of` batches. With 10, each segment is rewritten
+/// separately; with 30, all three are merged.
 fn keep_last(of: u64) -> impl Fn(&BatchHeader, &Bytes) -> Kept {
     move |header, _| if header.end_offset() % of == 0 { Kept::All } else { Kept::Nothing }
 }
@@ -68,7 +68,7 @@ fn finish(
 }
 
 #[test]
-fn a_cut_makes_a_compaction_void_wherever_both_are() {
+fn truncation_at_any_offset_cancels_a_compaction_at_any_step() {
     let cuts = (0..30).flat_map(|step_count| (0..30).map(move |end| (step_count, end)));
     for (step_count, end) in cuts {
         let (storage, config, mut log, mut compaction) = begun();
@@ -82,7 +82,7 @@ fn a_cut_makes_a_compaction_void_wherever_both_are() {
             done => done.expect("truncated"),
         }
         append(&mut log, end % 7);
-        assert_eq!(compaction.step(usize::MAX, keep_last(of)).expect("void"), Step::Void);
+        assert_eq!(compaction.step(usize::MAX, keep_last(of)).expect("cancelled"), Step::Void);
         finish(&storage, &config, log, compaction);
     }
 }
@@ -113,21 +113,21 @@ fn a_segment_that_was_just_rolled_gets_its_footer_before_it_is_compacted() {
 }
 
 #[test]
-fn a_cut_lasts_though_the_log_has_yet_to_hear_of_a_compaction() {
+fn truncation_is_durable_when_a_compaction_result_is_not_applied_yet() {
     for (of, end) in [(10, 0), (10, 9), (10, 20), (10, 33), (30, 0), (30, 29), (30, 30)] {
         let (storage, config, mut log, mut compaction) = begun();
         assert_eq!(compaction.step(usize::MAX, keep_last(of)).expect("written"), Step::Done);
         log.truncate(end).expect("truncated");
         assert_eq!(log.end(), end);
         compaction.finish(30, 5).expect("noted");
-        assert_eq!(log.compacted_end(), 0, "what comes in its place is not compacted");
+        assert_eq!(log.compacted_end(), 0, "later appends must not count as compacted");
         append(&mut log, 3);
         finish(&storage, &config, log, compaction);
     }
 }
 
 #[test]
-fn power_lost_at_any_moment_of_a_compaction_loses_nothing_at_this_start_or_the_next() {
+fn power_loss_during_compaction_loses_nothing_across_two_restarts() {
     for (seed, of) in (0..8).zip([10, 30].into_iter().cycle()) {
         for operation in 0.. {
             let device = Arc::new(MemoryStorage::new(seed));

@@ -1,5 +1,5 @@
-//! Every byte of the last 64 KiB flipped, and the file cut at every byte: below the mark nothing
-//! acknowledged is lost or invented without being reported, beyond it the intact prefix is kept.
+//! Flips a bit in, and truncates the file at, every byte of the last 64 KiB. Below the durability
+//! mark every loss or change must be reported; beyond it the intact prefix must be kept.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -65,7 +65,7 @@ impl Victim {
         self.memory.install(&self.epochs.0, &self.epochs.1).expect("installed");
     }
 
-    /// Every batch is either as it was appended, or below a faulty range and an error.
+    /// Asserts that every batch is either unchanged or in a reported faulty range.
     fn check_below_the_mark(&self, what: &str) {
         let (log, report) = self.open(self.end);
         assert!(!report.faulty.is_empty(), "{what}: not noticed");
@@ -116,7 +116,7 @@ impl Victim {
     }
 }
 
-/// Runs every `stride`th case only; the whole takes longer than a usual run should.
+/// Step between tested positions, from `SYNOD_LOG_STRIDE`. A larger one shortens the run.
 fn stride() -> usize {
     std::env::var("SYNOD_LOG_STRIDE").ok().and_then(|s| s.parse().ok()).unwrap_or(1)
 }
@@ -133,7 +133,7 @@ fn every_flipped_byte_below_the_mark_is_reported() {
 }
 
 #[test]
-fn a_cut_below_the_mark_is_reported_wherever_it_is() {
+fn file_truncated_anywhere_below_the_mark_is_reported() {
     let victim = Victim::new();
     for at in (victim.size - CHECKED_SIZE..victim.size).step_by(stride()) {
         victim.memory.install(&victim.path, &victim.image[..at]).expect("cut");

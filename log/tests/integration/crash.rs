@@ -1,5 +1,5 @@
-//! The power goes at every single operation of a roll, a truncation, a trim, a restart: what the
-//! log is afterwards is one of the states that its promises allow.
+//! Power loss at every operation of a roll, truncation, trim and restart. The recovered log must be
+//! in a state that its guarantees allow.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use synod_log::{Log, LogConfig, LogError};
 use crate::support::{BatchSpec, open, read_all, run_background, small_config, sync};
 
 const DIR: &str = "/p";
-/// Outcomes of one power cut: what was not synced is kept, lost or torn by chance.
+/// Seeds per crash point. Each keeps, loses or tears the unsynced writes differently.
 const SEED_COUNT: u64 = 6;
 
 fn config() -> LogConfig {
@@ -49,8 +49,8 @@ fn prepared(count: u64) -> MemoryStorage {
     memory
 }
 
-/// Cuts the power at each operation of `act` in turn, and hands the log that is found afterwards to
-/// `check`, together with what `act` had reached.
+/// Cuts the power at each operation of `act` in turn, and hands the recovered log to `check`,
+/// together with the progress that `act` recorded.
 fn at_every_operation<T: Default>(
     memory: &MemoryStorage,
     mark: u64,
@@ -112,7 +112,7 @@ fn a_power_cut_during_a_truncation_leaves_a_prefix() {
             *done = true;
             Ok(())
         };
-        // The mark was lowered before, as the rule says.
+        // The mark is lowered before the truncation, as `Log` requires.
         at_every_operation(&memory, end, act, |log, held, done, _, _| {
             assert!(log.end() >= end && (!done || log.end() == end), "{} {done}", log.end());
             assert_eq!(held, old[..held.len()]);
@@ -120,10 +120,10 @@ fn a_power_cut_during_a_truncation_leaves_a_prefix() {
     }
 }
 
-/// A process is killed in the middle of a sync, or right after it failed, before it could note
-/// that. What memory still holds then may never reach the device, however often it is synced.
+/// The process is killed during a sync, or before it can record a failed one. Data in the page
+/// cache may then never reach the device, however often it is synced.
 #[test]
-fn what_a_killed_process_had_not_synced_is_not_believed_because_memory_has_it() {
+fn recovery_does_not_trust_unsynced_data_in_the_page_cache() {
     let memory = prepared(4);
     for fault in [Fault::SyncError, Fault::PowerOff] {
         for (seed, after) in (0..20).flat_map(|seed| (0..8).map(move |after| (seed, after))) {
@@ -148,7 +148,7 @@ fn what_a_killed_process_had_not_synced_is_not_believed_because_memory_has_it() 
 }
 
 #[test]
-fn cut_batches_never_come_back() {
+fn truncated_batches_never_reappear() {
     let memory = prepared(12);
     let old = wire(&batches(0..12, 1));
     for end in [5, 6, 8] {
@@ -156,7 +156,7 @@ fn cut_batches_never_come_back() {
         let act = |log: &mut Log, synced: &mut u64| {
             log.truncate(end)?;
             *synced = end;
-            // Of the same size as the old ones: each old batch behind would fit.
+            // The new batches have the same size, so a stale batch would line up after each.
             for b in &new {
                 log.append(std::slice::from_ref(b))?;
                 if let Some(job) = log.poll_sync() {
@@ -168,12 +168,12 @@ fn cut_batches_never_come_back() {
         let expected = [&old[..end as usize], &wire(&new)].concat();
         at_every_operation(&memory, end, act, |log, held, synced, storage, disk| {
             if synced == 0 {
-                assert_eq!(held, old[..held.len()], "not truncated yet, or half");
+                assert_eq!(held, old[..held.len()], "the truncation did not complete");
                 return;
             }
             assert!(log.end() >= synced);
-            assert_eq!(held, expected[..held.len()], "an overruled batch is back");
-            // Nor after going on from there and another cut.
+            assert_eq!(held, expected[..held.len()], "a truncated batch reappeared");
+            // They must also stay gone after another append and another power loss.
             let (mut log, mark) = (log, synced);
             let next = batches(log.end()..log.end() + 1, 3);
             log.append(&next).expect("appended");
@@ -182,13 +182,13 @@ fn cut_batches_never_come_back() {
             disk.crash();
             let (log, _) = open(storage, DIR.as_ref(), &config(), mark);
             let held = read_all(&log.view(), 0, log.end());
-            assert_eq!(held, known[..held.len()], "an overruled batch is back");
+            assert_eq!(held, known[..held.len()], "a truncated batch reappeared");
         });
     }
 }
 
 #[test]
-fn what_recovery_cuts_never_comes_back() {
+fn batches_truncated_by_recovery_never_reappear() {
     for seed in 0..60 {
         let disk = prepared(2).fork(seed);
         let storage: Arc<dyn Storage> = Arc::new(disk.clone());
@@ -214,7 +214,7 @@ fn what_recovery_cuts_never_comes_back() {
 }
 
 #[test]
-fn a_power_cut_during_a_trim_moves_the_start_or_not() {
+fn trim_is_atomic_across_a_power_cut() {
     let memory = prepared(12);
     let old = wire(&batches(0..12, 1));
     let act = |log: &mut Log, done: &mut bool| {
@@ -318,7 +318,7 @@ fn producers_of_segments_deleted_on_a_full_disk_are_stored_once_there_is_space()
         let entries = storage.list(DIR.as_ref()).expect("listed");
         entries.iter().filter(|it| it.name.ends_with(suffix)).count()
     };
-    // Whatever is freed, another process takes.
+    // Simulate another process that consumes all freed space.
     memory.set_capacity(Some(0));
     for start in [11, 21] {
         let before = count(".log");
@@ -342,7 +342,7 @@ fn producers_of_segments_deleted_on_a_full_disk_are_stored_once_there_is_space()
 
 /// The mark may be a little behind what was acknowledged when the process ends.
 #[test]
-fn what_is_intact_behind_corruption_tells_how_far_the_log_went() {
+fn faulty_range_includes_intact_batches_beyond_the_mark() {
     for (corrupted, bit) in [(1, 16), (1, 2), (2, 9)] {
         let memory = prepared(5);
         let storage: Arc<dyn Storage> = Arc::new(memory.clone());
@@ -353,7 +353,7 @@ fn what_is_intact_behind_corruption_tells_how_far_the_log_went() {
     }
 }
 
-/// Else whoever reads would wait for it to be decided, for ever.
+/// Otherwise readers would wait forever for the batch to be decided.
 #[test]
 fn a_batch_that_claims_to_end_beyond_the_log_is_corrupt() {
     let memory = prepared(5);
@@ -367,21 +367,21 @@ fn a_batch_that_claims_to_end_beyond_the_log_is_corrupt() {
 }
 
 #[test]
-fn a_faulty_tail_is_given_up_only_on_demand() {
+fn faulty_tail_is_kept_until_an_explicit_truncation() {
     let memory = prepared(4);
     let storage: Arc<dyn Storage> = Arc::new(memory.clone());
     let path = Path::new(DIR).join("00000000000000000000.log");
     memory.flip_bit(&path, 2 * 961 + 16, 0).expect("flipped");
     for _ in 0..2 {
         let (mut log, report) = open(&storage, DIR.as_ref(), &config(), 4);
-        assert_eq!(report.faulty.len(), 1, "and it is not cut: the same again");
+        assert_eq!(report.faulty.len(), 1, "each recovery reports the faulty tail");
         assert_eq!((log.faulty(), log.end()), (Some(2..4), 2));
         assert!(matches!(log.append(&[batch(2, 1)]), Err(LogError::Faulty(_))));
         assert_eq!(read_all(&log.view(), 0, 2), wire(&batches(0..2, 1)));
     }
     let (mut log, _) = open(&storage, DIR.as_ref(), &config(), 4);
     assert_eq!(log.corrupt().len(), 1);
-    log.truncate(2).expect("given up");
+    log.truncate(2).expect("truncated");
     assert_eq!((log.faulty(), log.corrupt().len()), (None, 0));
     log.append(&batches(2..4, 1)).expect("repaired");
     sync(&mut log);
@@ -411,7 +411,7 @@ fn space_is_prepared_ahead_in_growing_steps() {
     for i in 1..400 {
         let before = file_size();
         log.append(&[batch(i, 1)]).expect("appended");
-        assert_eq!(file_size(), before, "the space was there");
+        assert_eq!(file_size(), before, "the space was preallocated");
         sync(&mut log);
         run_background(&mut log);
         furthest = furthest.max(file_size() - log.view().size());
@@ -462,11 +462,11 @@ fn nothing_is_prepared_for_a_log_whose_syncs_are_large() {
         file_size() - log.view().size()
     };
     assert_eq!(append(0, 300 << 10), 0);
-    assert_ne!(append(40, 1 << 10), 0, "small syncs are spared the file's growth");
+    assert_ne!(append(40, 1 << 10), 0, "space is preallocated for small syncs");
 }
 
 #[test]
-fn snapshots_come_after_4_mib_once_in_a_tick_and_then_after_16_mib() {
+fn snapshot_interval_grows_from_4_to_16_mib_until_the_next_tick() {
     let memory = MemoryStorage::new(1);
     memory.create_dir(DIR.as_ref()).expect("created");
     let storage: Arc<dyn Storage> = Arc::new(memory.clone());
@@ -486,9 +486,9 @@ fn snapshots_come_after_4_mib_once_in_a_tick_and_then_after_16_mib() {
     assert_eq!(ends, [4, 20, 24]);
 }
 
-/// Recovery wipes only near the cut; what lies further behind is wiped when the log comes near.
+/// Recovery zeroes only the bytes near the new end. Later ones are zeroed as appends approach them.
 #[test]
-fn old_batches_far_behind_a_cut_never_continue_new_ones() {
+fn stale_batches_far_beyond_a_truncation_never_reappear() {
     for size in [10_000, 8192] {
         old_batches_never_continue_new_ones(size);
     }
@@ -529,9 +529,9 @@ fn old_batches_never_continue_new_ones(size: usize) {
     }
 }
 
-/// Of a log that was never synced a crash may keep any file, also one behind a file that is gone.
+/// If a log was never synced, a crash may keep any subset of its files.
 #[test]
-fn what_no_sync_covered_leaves_a_log_that_begins_where_it_began() {
+fn unsynced_log_recovers_as_a_prefix_from_its_original_start() {
     let appended = batches(0..20, 1);
     let mut kept = 0;
     for seed in 0..200 {
@@ -551,5 +551,5 @@ fn what_no_sync_covered_leaves_a_log_that_begins_where_it_began() {
         assert_eq!(held, wire(&appended[..held.len()]), "seed {seed}");
         kept += held.len();
     }
-    assert!(kept > 0, "now and then something is kept");
+    assert!(kept > 0, "no seed kept any batch");
 }

@@ -1,5 +1,5 @@
 //! The disk starts to fail at each operation in turn. The process restarts with the page cache
-//! kept, and the power is cut later: the log must then be what that process took for durable.
+//! kept, and the power is cut later: the log must then match what that process reported as durable.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ const DIR: &str = "/p";
 const FIRST_SEGMENT: &str = "/p/00000000000000000000.log";
 const SEED_COUNT: u64 = 12;
 
-/// A segment holds 17 of them.
+/// One batch per offset. A segment holds 17 of them.
 fn batches(offsets: Range<u64>) -> Vec<Batch> {
     offsets.map(|offset| BatchSpec::new(offset, 1).body(vec![7; 900]).batch()).collect()
 }

@@ -1,8 +1,8 @@
-//! Data directories that are checked in: the format on disk does not change unnoticed, and corrupt
-//! directories are handled as they always were.
+//! Checked-in log directories, which detect changes of the on-disk format and of the handling of
+//! corrupt directories.
 //!
-//! `SYNOD_LOG_REWRITE_FIXTURES=1 cargo test -p synod-log --test integration fixtures` writes them
-//! again.
+//! `SYNOD_LOG_REWRITE_FIXTURES=1 cargo test -p synod-log --test integration fixtures` regenerates
+//! them.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ use crate::support::{BatchSpec, read_all, run_background, small_config, sync};
 
 /// The durability mark that belongs to the golden directory.
 const MARK: u64 = 60;
-/// Where its first segment ends, up to which the compacted one is compacted.
+/// End offset of the first segment, and the compacted end of the `compacted` fixture.
 const COMPACTED: u64 = 45;
 const ACTIVE: &str = "00000000000000000045.log";
 const SEALED: &str = "00000000000000000000.log";
@@ -146,7 +146,7 @@ fn corrupted() -> BTreeMap<&'static str, Files> {
         (
             "half-deleted",
             with(&|files| {
-                let sealed = files.remove(SEALED).expect("there");
+                let sealed = files.remove(SEALED).expect("exists");
                 files.insert(format!("{SEALED}.deleted"), sealed);
             }),
         ),
@@ -212,7 +212,7 @@ fn the_format_on_disk_is_as_checked_in() {
         }
     }
     for (name, files) in corrupted() {
-        assert!(load(name) == files, "{name} is not what the golden directory makes of it");
+        assert!(load(name) == files, "{name} differs from its generated version");
     }
 }
 
@@ -274,7 +274,7 @@ fn a_directory_with_transactions_opens() {
 }
 
 #[test]
-fn corrupt_directories_are_handled_as_always() {
+fn recovery_of_each_corrupt_fixture_gives_the_expected_result() {
     let expected = BTreeMap::from([
         ("damaged-hints", "7..60 faulty [] epochs rebuilt"),
         ("damaged-start", "DIR/log-start is corrupt: the log start offset is unknown"),
@@ -326,7 +326,7 @@ fn check_finds_the_corruption_and_changes_nothing() {
     for name in corrupted().into_keys().filter(|n| *n != "half-deleted") {
         let files = load(name);
         let (dir, storage) = copied(&files);
-        // Without the mark an end that is torn or missing tells nothing of what was acknowledged.
+        // Without the mark, a torn or missing tail may have been unacknowledged.
         let harmless = ["damaged-hints", "garbage-tail"];
         let unknown_end = ["missing-active", "torn-tail"];
         for (mark, is_harmless) in [
@@ -345,7 +345,7 @@ fn check_finds_the_corruption_and_changes_nothing() {
 }
 
 #[test]
-fn a_dump_shows_every_batch_and_the_rest() {
+fn dump_lists_every_batch_and_the_unused_space() {
     let (dir, storage) = copied(&load("flipped-record"));
     let mut dump = SegmentDump::open(&*storage, &dir.path().join(ACTIVE)).expect("opened");
     let mut corruptions = Vec::new();

@@ -1,4 +1,4 @@
-//! The fuzz targets' checks, on their corpus and on many small changes of it: the same every time.
+//! Runs the fuzz targets' checks on their corpus and on deterministic mutations of it.
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 #[path = "../../fuzz/checks.rs"]
@@ -8,7 +8,7 @@ use std::path::Path;
 
 use synod_log::random::Random;
 
-/// Cuts, repeats, moves, overwrites and flips parts.
+/// Applies random truncations, insertions, copies, overwrites and bit flips.
 fn change(content: &mut Vec<u8>, random: &mut Random) {
     for _ in 0..1 + random.index(4) {
         if content.is_empty() {
@@ -43,7 +43,7 @@ fn corpus(target: &str) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn journals() {
+fn mutated_journals_open_or_are_rejected() {
     let (mut opened, mut refused) = (0, 0);
     for (number, content) in corpus("journal").into_iter().enumerate() {
         checks::journal(&content);
@@ -56,11 +56,11 @@ fn journals() {
             }
         }
     }
-    assert!(opened > 100 && refused > 100, "{opened} opened, {refused} refused: blunt");
+    assert!(opened > 100 && refused > 100, "too few: {opened} opened, {refused} rejected");
 }
 
 #[test]
-fn wal_files() {
+fn mutated_wal_files_are_replayed_or_rejected() {
     let (mut replayed, mut refused) = (0, 0);
     for (number, content) in corpus("wal").into_iter().enumerate() {
         assert!(checks::wal(&content), "the corpus is intact");
@@ -73,11 +73,11 @@ fn wal_files() {
             }
         }
     }
-    assert!(replayed > 100 && refused > 100, "{replayed} replayed, {refused} refused: blunt");
+    assert!(replayed > 100 && refused > 100, "too few: {replayed} replayed, {refused} rejected");
 }
 
 #[test]
-fn batches() {
+fn mutated_batches_are_parsed_or_rejected() {
     for (number, content) in corpus("batch").into_iter().enumerate() {
         checks::batch(&content);
         for seed in 0..20_000 {

@@ -1,4 +1,4 @@
-//! The journal's thread, on the real file system: group commit, order, laziness, endings.
+//! Tests of the journal's thread on a real file system: group commit, order, lazy marks, shutdown.
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 use std::path::{Path, PathBuf};
@@ -51,7 +51,7 @@ impl Dir {
     }
 }
 
-/// Counts syncs and tells of each.
+/// A configuration that counts syncs and signals each on a channel.
 fn counting() -> (JournalConfig, Arc<AtomicU32>, mpsc::Receiver<()>) {
     let count = Arc::new(AtomicU32::new(0));
     let (sender, receiver) = mpsc::channel();
@@ -79,7 +79,7 @@ fn hold(journal: &Journal) -> mpsc::Sender<()> {
 }
 
 #[test]
-fn whatever_gathers_during_a_sync_shares_the_next() {
+fn submissions_queued_during_a_sync_share_the_next_sync() {
     let dir = Dir::new();
     let (config, count, _syncs) = counting();
     let journal = dir.open(config).journal;
@@ -144,7 +144,7 @@ fn a_full_queue_makes_submitters_wait_and_loses_nothing() {
     for round in submitted.iter().take(limit) {
         assert!(round <= limit as u32);
     }
-    assert!(submitted.try_recv().is_err(), "the queue has an end");
+    assert!(submitted.try_recv().is_err(), "the full queue blocks the submitter");
     drop(release);
     submitter.join().unwrap();
     journal.close().unwrap();
@@ -153,7 +153,7 @@ fn a_full_queue_makes_submitters_wait_and_loses_nothing() {
 }
 
 #[test]
-fn lazy_marks_go_alone_when_nothing_else_comes() {
+fn lazy_marks_are_written_without_another_submission() {
     let dir = Dir::new();
     let (config, _count, syncs) = counting();
     let journal = dir.open(config).journal;
@@ -174,7 +174,7 @@ fn lazy_marks_keep_their_place_in_the_order() {
     let config = JournalConfig { lazy_delay: Duration::from_secs(3600), ..Default::default() };
     let journal = dir.open(config).journal;
     let release = hold(&journal);
-    // Older than a submitted mark, newer than one, and of a partition that goes.
+    // Lazy marks before a submitted mark, after one, and for a partition that is then forgotten.
     journal.submit_lazy([(key(1), 10), (key(2), 10), (key(3), 10), (key(4), 10)]);
     journal.submit(vec![mark(1, 5), mark(2, 5)], None);
     journal.forget(key(3), None);
@@ -188,7 +188,7 @@ fn lazy_marks_keep_their_place_in_the_order() {
 }
 
 #[test]
-fn each_opening_has_a_number_of_its_own() {
+fn each_open_increments_the_incarnation() {
     let dir = Dir::new();
     for expected in 1..5 {
         let opened = dir.open(JournalConfig::default());
@@ -200,7 +200,7 @@ fn each_opening_has_a_number_of_its_own() {
 }
 
 #[test]
-fn a_closed_journal_takes_nothing() {
+fn closed_journal_rejects_submissions() {
     let dir = Dir::new();
     let journal = dir.open(JournalConfig::default()).journal;
     let clone = journal.clone();
@@ -210,7 +210,7 @@ fn a_closed_journal_takes_nothing() {
 }
 
 #[test]
-fn a_failed_sync_ends_the_journal_for_everybody() {
+fn failed_sync_fails_all_queued_and_later_submissions() {
     let disk = MemoryStorage::new(1);
     let path = Path::new("/journal");
     JournalStore::create(&disk, path, OWNER).unwrap();
@@ -237,7 +237,7 @@ fn a_failed_sync_ends_the_journal_for_everybody() {
 }
 
 #[test]
-fn one_wrong_submission_does_not_harm_its_company() {
+fn rejected_submission_does_not_affect_the_rest_of_its_group() {
     let dir = Dir::new();
     let journal = dir.open(JournalConfig::default()).journal;
     journal.submit_and_wait(vec![promise(0, 5)]).unwrap();
@@ -258,7 +258,7 @@ fn one_wrong_submission_does_not_harm_its_company() {
     assert!(found.contains_key(&key(1)) && found.contains_key(&key(2)));
 }
 
-/// The format is a promise to files that exist: this one was written by format 1's first build.
+/// Existing files must stay readable. This one was written by the first build with format 1.
 #[test]
 fn the_golden_journal_still_opens() {
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/journal-1");

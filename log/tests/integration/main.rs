@@ -1,5 +1,5 @@
-//! Tests of logs, the journal and the storage below them, in one binary. What limits its process or
-//! starts itself many times is a binary of its own.
+//! Tests of logs, the journal and the storage below them, in one binary. Tests that change process
+//! limits or spawn themselves repeatedly have their own binaries.
 
 #[path = "../support/mod.rs"]
 mod support;

@@ -29,7 +29,7 @@ fn prepared(seed: u64) -> (MemoryStorage, Arc<dyn File>) {
 }
 
 #[test]
-fn what_was_synced_survives_every_crash() {
+fn synced_writes_survive_every_crash() {
     for seed in 0..200 {
         let (disk, file) = prepared(seed);
         put(&file, 1024, 2, 1024);
@@ -63,7 +63,7 @@ fn unsynced_writes_are_each_kept_lost_or_torn_by_sector() {
 }
 
 #[test]
-fn names_need_their_directory_synced() {
+fn unsynced_directory_changes_may_be_lost() {
     let (mut kept, mut lost) = (0, 0);
     for seed in 0..100 {
         let disk = MemoryStorage::new(seed);
@@ -96,15 +96,15 @@ fn names_need_their_directory_synced() {
 }
 
 #[test]
-fn a_failed_sync_forgets_what_it_should_have_written() {
+fn retry_after_a_failed_sync_succeeds_but_may_lose_data() {
     let mut lost = 0;
     for seed in 0..100 {
         let (disk, file) = prepared(seed);
         put(&file, 0, 2, 512);
         disk.aim(at("/f"), Fault::SyncError).unwrap();
         assert!(file.sync().is_err());
-        file.sync().expect("the second time the kernel says yes");
-        assert_eq!(file.read(0..1).unwrap()[0], 2, "memory has it");
+        file.sync().expect("the retry reports success");
+        assert_eq!(file.read(0..1).unwrap()[0], 2, "the page cache has the write");
         disk.crash();
         lost += u32::from(disk.content(at("/f")).unwrap()[0] == 1);
     }
@@ -112,7 +112,7 @@ fn a_failed_sync_forgets_what_it_should_have_written() {
 }
 
 #[test]
-fn every_fault_strikes_once_where_it_was_aimed() {
+fn targeted_faults_fire_once_on_their_file() {
     let (disk, file) = prepared(1);
     disk.aim(at("/f"), Fault::ReadError).unwrap();
     assert!(file.read(0..1).is_err() && file.read(0..1).is_ok());
@@ -140,7 +140,7 @@ fn every_fault_strikes_once_where_it_was_aimed() {
 }
 
 #[test]
-fn the_power_can_go_at_any_operation() {
+fn replace_file_is_atomic_across_a_power_loss_at_any_operation() {
     let run = |disk: &MemoryStorage| -> std::io::Result<()> {
         replace_file(disk, at("/a"), b"content")?;
         replace_file(disk, at("/b"), b"content")
@@ -162,7 +162,7 @@ fn the_power_can_go_at_any_operation() {
 }
 
 #[test]
-fn capacity_and_locks_and_kills() {
+fn capacity_is_enforced_and_a_kill_releases_locks() {
     let (disk, file) = prepared(1);
     disk.set_capacity(Some(5000));
     assert_eq!(disk.free_size(at("/")).unwrap(), 904);
@@ -176,9 +176,12 @@ fn capacity_and_locks_and_kills() {
     put(&file, 0, 5, 10);
     disk.kill();
     assert_eq!(disk.content(at("/f")).unwrap()[0], 5, "the page cache survives");
-    let second = disk.lock(at("/lock")).expect("a dead process holds nothing");
+    let second = disk.lock(at("/lock")).expect("a kill releases the lock");
     drop(lock);
-    assert!(disk.lock(at("/lock")).is_err(), "a dead process gives nothing back either");
+    assert!(
+        disk.lock(at("/lock")).is_err(),
+        "dropping a stale guard does not release the new lock"
+    );
     drop(second);
     disk.remove_file(at("/f")).unwrap();
     disk.sync_dir(at("/")).unwrap();
@@ -220,7 +223,7 @@ fn busy(seed: u64) -> (u64, u64) {
 }
 
 #[test]
-fn the_same_seed_is_the_same_disk() {
+fn same_seed_gives_the_same_disk_state() {
     let hashes: BTreeSet<_> = (0..50).map(busy).collect();
     assert!(hashes.len() > 45, "seeds differ");
     for seed in 0..50 {
@@ -229,7 +232,7 @@ fn the_same_seed_is_the_same_disk() {
 }
 
 #[test]
-fn a_fork_shares_nothing_but_the_past() {
+fn fork_is_independent_of_the_original() {
     let (disk, file) = prepared(1);
     put(&file, 0, 2, 4096);
     let forks: BTreeSet<Vec<u8>> = (0..50)
@@ -241,11 +244,11 @@ fn a_fork_shares_nothing_but_the_past() {
         .collect();
     assert!(forks.len() > 5, "crashes from one point differ");
     assert_eq!(disk.content(at("/f")).unwrap(), [2; 4096]);
-    file.sync().expect("the original runs on");
+    file.sync().expect("the original is unaffected");
 }
 
 #[test]
-fn after_a_failed_sync_memory_shows_what_the_device_lacks_until_it_is_evicted() {
+fn page_cache_serves_writes_lost_by_a_failed_sync_until_eviction() {
     let mut lost = 0;
     for seed in 0..40 {
         let (disk, file) = prepared(seed);
@@ -261,7 +264,7 @@ fn after_a_failed_sync_memory_shows_what_the_device_lacks_until_it_is_evicted() 
         lost += usize::from(evicted != [3; 4096]);
         put(&file, 0, 4, 512);
         file.evict(0..file.size());
-        assert_eq!(disk.content(at("/f")).unwrap()[..512], [4; 512], "what is dirty stays");
+        assert_eq!(disk.content(at("/f")).unwrap()[..512], [4; 512], "dirty pages stay");
         drop(file);
         disk.crash();
     }

@@ -23,16 +23,16 @@ const DIR: &str = "/p";
 /// Producers from this id on write in transactions.
 const TRANSACTIONAL_FROM: i64 = 4;
 
-/// What the log is expected to be.
+/// The expected state of the log.
 struct Model {
     /// Every batch from the first ever one on, by base offset; the head may be trimmed.
     batches: BTreeMap<u64, Bytes>,
     start: u64,
-    /// A start that was reached without a durable trace may be lost by a crash.
+    /// The persisted log start. A crash may revert `start` to it.
     durable_start: u64,
     end: u64,
     durable_end: u64,
-    /// What has been dropped lay before this, and so does no cut.
+    /// Trims stay below this offset, and truncations at or above it.
     decided_end: u64,
     /// The journal's mark.
     mark: u64,
@@ -196,11 +196,11 @@ impl Run {
             }
             Err(error) => panic!("append: {error}"),
         }
-        // A scheduled fault that found nothing to strike must not strike a later step.
+        // A scheduled fault that did not fire must not affect a later step.
         self.settle_faults();
     }
 
-    /// The end of a transaction of some producer.
+    /// A commit or abort marker of a random transactional producer.
     fn marker(&mut self, offset: u64, sequences: &BTreeMap<i64, (i16, i32)>) -> Batch {
         let producer_id = TRANSACTIONAL_FROM + self.random.below(3) as i64;
         let marker = Marker {
@@ -215,7 +215,7 @@ impl Run {
         batch
     }
 
-    /// Writes some of a batch ahead; tells whether it is to be appended.
+    /// Stages part of a batch, and returns whether it should then be appended.
     fn stage(&mut self, batch: &Batch) -> bool {
         let piece_size = 1 + self.random.below(700) as usize;
         for _ in 0..1 + self.random.below(12) {
@@ -231,7 +231,7 @@ impl Run {
         goes_on
     }
 
-    /// Lets a full disk strike something harmless, if it still waits.
+    /// Consumes a pending `DiskFull` fault with operations on a scratch file.
     fn settle_faults(&mut self) {
         for _ in 0..4 {
             if let Ok(file) = self.storage.create_file("/scratch".as_ref()) {
@@ -324,7 +324,7 @@ impl Run {
         let (decided_end, end) = (self.model.decided_end.max(self.model.start), self.model.end);
         let wanted = decided_end + self.random.below(end - decided_end + 1);
         let boundary = self.model.batches.range(wanted..).next().map_or(end, |(base, _)| *base);
-        // The rule: the lower mark is durable first.
+        // The lower mark must be durable before the truncation.
         self.model.mark = self.model.mark.min(boundary);
         self.note(format!("truncate to {boundary}"));
         self.log().truncate(boundary).expect("truncated");
@@ -421,7 +421,7 @@ impl Run {
                 _ => drop(self.background.pop().map(BackgroundJob::run)),
             }
             self.log = Some(log);
-            // If nothing was struck, the power goes now.
+            // Run operations until the power loss has fired.
             while self.storage.list(DIR.as_ref()).is_ok() {}
         }
         self.drop_jobs();
@@ -445,7 +445,7 @@ impl Run {
         assert!(!clean || report.is_clean(), "{report:?}");
         let (start, end) = (log.start(), log.end());
         assert!(end >= mark, "acknowledged records are lost");
-        assert!(end <= self.model.end, "records are invented");
+        assert!(end <= self.model.end, "the log has records that were never appended");
         assert!(!clean || end == self.model.end);
         assert!(start >= self.model.durable_start);
         self.model.start = start;
@@ -484,7 +484,7 @@ impl Run {
         }
     }
 
-    /// A producer whose remembered batches are all held is remembered exactly.
+    /// Checks the producer state of all batches that are still in the log.
     fn check_producers(&mut self) {
         let start = self.model.start;
         let expected = self.states();

@@ -149,9 +149,9 @@ fn hints_never_change_what_is_read() {
     assert_eq!(find_nonzero(&*file, 4100..1 << 20).unwrap(), None);
 }
 
-/// To touch them in a mapping would end the process. A file that somebody cut has such pages too.
+/// Touching such pages through a mapping would kill the process. Truncating the file creates them.
 #[test]
-fn pages_that_cannot_be_read_are_errors_once_they_were_loaded() {
+fn unreadable_pages_return_errors_after_a_failed_load() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("file");
     let file = OsStorage.create_file(&path).unwrap();
@@ -178,7 +178,7 @@ fn a_failed_write_poisons_the_file() {
 }
 
 #[test]
-fn names_come_and_go() {
+fn directory_entries_are_created_listed_renamed_and_removed() {
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name);
     let storage = OsStorage;
@@ -208,7 +208,7 @@ fn names_come_and_go() {
 
 const LOCK_PATH: &str = "SYNOD_TEST_LOCK_PATH";
 
-/// Not a test by itself: what the second process of the next test runs.
+/// Not a test by itself: the child process of the next test runs it.
 #[test]
 fn lock_in_second_process() {
     let Some(path) = std::env::var_os(LOCK_PATH) else { return };
@@ -220,7 +220,7 @@ fn lock_in_second_process() {
 }
 
 #[test]
-fn a_second_process_is_kept_out_and_told_by_whom() {
+fn lock_excludes_a_second_process_and_reports_the_holder() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("lock");
     let second = || {

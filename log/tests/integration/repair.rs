@@ -83,7 +83,7 @@ fn any_corrupt_byte_with_an_anchor_is_repaired_in_place() {
         for byte in 0..BATCH_SIZE {
             let (disk, what) = (Disk::new(), format!("batch {index}, byte {byte}"));
             disk.flip(index, byte, 1);
-            // A second startup must still find the batches and epochs behind the corruption.
+            // A second startup must still find the batches and epochs after the corruption.
             run_background(&mut disk.open());
             let mut log = disk.open();
             let has_anchor = index + 1 < COUNT || byte >= HEADER_SIZE as u64;
@@ -104,7 +104,7 @@ fn zeros_over_several_batches_are_repaired_only_by_a_run_that_reaches_an_anchor(
     let (path, position) = Disk::place(6);
     disk.0.overwrite(&path, position, &[0; 3 * BATCH_SIZE as usize]).expect("zeroed");
     let mut log = disk.open();
-    // Batch 9 is of another epoch than 8, so it does not prove that one.
+    // Batch 9 has a different epoch than batch 8, so it is not an anchor for it.
     for end in 7..=9 {
         assert!(!log.repair(&batches(6..end), END).expect("ok"), "up to {end}");
     }
@@ -113,7 +113,7 @@ fn zeros_over_several_batches_are_repaired_only_by_a_run_that_reaches_an_anchor(
 }
 
 #[test]
-fn overruled_or_compacted_copies_are_rejected() {
+fn diverging_or_compacted_copies_are_rejected() {
     for (index, byte) in [(3, 0), (3, 70), (6, 0), (6, 70)] {
         let disk = Disk::new();
         disk.flip(index, byte, 0);
@@ -130,7 +130,7 @@ fn overruled_or_compacted_copies_are_rejected() {
 }
 
 #[test]
-fn what_was_cut_is_not_brought_back() {
+fn repair_does_not_restore_truncated_batches() {
     let disk = Disk::new();
     disk.flip(7, 0, 0);
     disk.open().truncate(14).expect("cut");
@@ -177,7 +177,7 @@ fn only_the_corrupt_batch_becomes_a_gap() {
                 Salvaged::Intact(_) => {}
             };
             log.salvage(note).expect("read");
-            // A wrong leader epoch costs no records.
+            // A wrong leader epoch loses no records.
             let offsets = (!(12..16).contains(&byte)).then_some(2 * index..2 * index + 2);
             assert_eq!(lost, offsets, "{what}");
             log.replace_lost_with_gaps().expect("rewritten");
@@ -189,7 +189,7 @@ fn only_the_corrupt_batch_becomes_a_gap() {
             let mut log = disk.open();
             let expected: Vec<_> = expected.iter().map(Batch::to_bytes).collect();
             assert_eq!(read_all(&log.view(), 0, END), expected, "{what}");
-            log.append(&batches(COUNT..COUNT + 1)).expect("it goes on");
+            log.append(&batches(COUNT..COUNT + 1)).expect("appends work again");
         }
     }
 }

@@ -47,7 +47,7 @@ fn corruption_in_a_sealed_segment_is_found_by_one_round() {
     assert!(found.start >= base && found.start < base + 160, "{found:?} begins in its segment");
     log.scrub_next();
     run_background(&mut log);
-    assert_eq!(log.corrupt().len(), 1, "told once");
+    assert_eq!(log.corrupt().len(), 1, "reported once");
     assert!(!log.is_intact(found_range(&log)) && log.is_intact(&(0..base)));
 }
 
@@ -56,9 +56,9 @@ fn found_range(log: &Log) -> &std::ops::Range<u64> {
 }
 
 #[test]
-fn what_could_not_be_read_for_a_moment_may_be_intact() {
+fn range_is_intact_again_after_a_transient_read_error() {
     let (simulated, mut log) = filled();
-    // A read that fails is repeated once, with less.
+    // A failed read is retried once with a smaller size, so inject two errors.
     for failing in 0..2 {
         simulated.schedule(simulated.operation_count() + failing, Fault::ReadError);
     }
@@ -66,7 +66,7 @@ fn what_could_not_be_read_for_a_moment_may_be_intact() {
         log.scrub_next();
         run_background(&mut log);
     }
-    assert!(log.is_intact(found_range(&log)), "the device answers again");
+    assert!(log.is_intact(found_range(&log)), "the range is readable again");
     let first = Path::new("/p/00000000000000000000.log");
     simulated.set_unreadable(first, 100..101).expect("unreadable");
     assert!(!log.is_intact(&(0..10)) && log.is_intact(&(20..log.end() + 5)));
@@ -81,7 +81,7 @@ fn an_empty_log_has_nothing_to_scrub() {
     assert!(log.poll_background().is_none());
 }
 
-/// A partition that nobody writes to keeps its last segment for long.
+/// An idle partition keeps its active segment for a long time.
 #[test]
 fn corruption_in_the_active_segment_is_found() {
     let simulated = Arc::new(MemoryStorage::new(7));
@@ -103,7 +103,7 @@ fn corruption_in_the_active_segment_is_found() {
 }
 
 #[test]
-fn corruption_that_a_reader_finds_is_known_to_the_owner_with_the_next_tick() {
+fn corruption_found_by_a_reader_is_collected_on_the_next_tick() {
     let (simulated, mut log) = filled();
     let names = simulated.list(Path::new("/p")).expect("listed");
     let second = names.iter().filter(|e| e.name.ends_with(".log")).nth(1).expect("a second");
@@ -113,13 +113,13 @@ fn corruption_that_a_reader_finds_is_known_to_the_owner_with_the_next_tick() {
     let read = |from| view.read(from, 100, true, view.end());
     assert!(read(0).is_ok());
     log.tick(0);
-    assert!(log.corrupt().is_empty(), "nobody has read it");
+    assert!(log.corrupt().is_empty(), "the corrupt batch was not read yet");
     for _ in 0..3 {
         assert!(matches!(read(base), Err(LogError::Corrupt { .. })));
     }
     // The batches before it are read without an error.
     assert!(view.read(base - 10, 1 << 20, true, view.end()).is_ok());
-    assert!(log.corrupt().is_empty(), "the owner has not looked");
+    assert!(log.corrupt().is_empty(), "reports are collected only on a tick");
     log.tick(1000);
     log.tick(2000);
     let [found] = log.corrupt() else { panic!("once, not {:?}", log.corrupt()) };
@@ -127,13 +127,13 @@ fn corruption_that_a_reader_finds_is_known_to_the_owner_with_the_next_tick() {
     assert!(matches!(read(base), Err(LogError::Corrupt { .. })));
     log.truncate(base).expect("truncated");
     log.tick(3000);
-    assert!(log.corrupt().is_empty(), "what was corrupted is cut");
+    assert!(log.corrupt().is_empty(), "the corrupt batch was truncated");
 }
 
-/// A log that nobody reads is checked while it is written, and its page cache given back.
+/// A log without readers is verified and evicted from the page cache while it is written.
 #[test]
-fn what_nobody_reads_is_sealed_like_any_other() {
-    // `cuts`: at these sizes all but a little is cut off, before the background has its turn.
+fn log_without_readers_gets_the_same_index_when_sealed() {
+    // `cuts`: sizes at which most of the log is truncated before the background jobs run.
     let index_of = |has_readers: bool, cuts: &[u64]| {
         let simulated = Arc::new(MemoryStorage::new(7));
         simulated.create_dir(Path::new("/p")).expect("a healthy disk");
@@ -168,7 +168,7 @@ fn what_nobody_reads_is_sealed_like_any_other() {
 }
 
 #[test]
-fn corruption_in_what_nobody_reads_is_found_and_keeps_nothing_busy() {
+fn corruption_in_a_log_without_readers_is_found_without_a_job_loop() {
     let simulated = Arc::new(MemoryStorage::new(7));
     simulated.create_dir(Path::new("/p")).expect("a healthy disk");
     let mut log = Log::create(simulated.clone(), Path::new("/p"), small_config()).expect("created");
@@ -193,9 +193,9 @@ fn corruption_in_what_nobody_reads_is_found_and_keeps_nothing_busy() {
 }
 
 #[test]
-fn what_the_device_cannot_read_is_corruption_to_readers() {
+fn unreadable_sector_is_reported_to_readers_as_corruption() {
     let (simulated, mut log) = filled();
-    // The third batch: the ones before it are read without an error, and those behind it.
+    // Make the third batch unreadable. Earlier and later batches can still be read.
     simulated.set_unreadable(Path::new("/p/00000000000000000000.log"), 2700..2701).expect("set");
     let view = log.view();
     view.load(0, 1 << 20);
@@ -208,7 +208,7 @@ fn what_the_device_cannot_read_is_corruption_to_readers() {
     assert_eq!(found_range(&log).start, 20);
 }
 
-/// The leader stamps it after the producer has computed the checksum.
+/// The leader sets the epoch after the producer has computed the checksum.
 #[test]
 fn a_changed_leader_epoch_is_corruption_although_no_checksum_covers_it() {
     let (simulated, mut log) = filled();

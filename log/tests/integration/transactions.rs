@@ -26,7 +26,7 @@ fn abort(log: &mut Log, producer_id: i64) {
 }
 
 #[test]
-fn aborted_records_stay_hidden_where_a_decided_start_is_forgotten() {
+fn aborted_transactions_are_kept_until_the_new_log_start_is_durable() {
     let memory = MemoryStorage::new(0);
     memory.create_dir(DIR.as_ref()).expect("created");
     let storage: Arc<dyn Storage> = Arc::new(memory);
@@ -38,8 +38,8 @@ fn aborted_records_stay_hidden_where_a_decided_start_is_forgotten() {
     let mut log = Log::create(storage.clone(), DIR.as_ref(), config.clone()).expect("created");
     (0..20).for_each(|id| abort(&mut log, id));
     sync(&mut log);
-    let start = log.retain(0, log.end()).expect("retained").expect("there is a surplus");
-    // The files are still there, and nothing on the disk tells of the start.
+    let start = log.retain(0, log.end()).expect("retained").expect("over the size limit");
+    // The old segments still exist, and the new log start is not persisted yet.
     let mark = log.close().expect("closed");
     let (mut log, _) = open(&storage, Path::new(DIR), &config, mark);
     assert_eq!(log.start(), 0);

@@ -1,6 +1,6 @@
 //! Logs, a journal and a WAL on one disk, against a naive model: random appends, rounds, segment
-//! syncs, cuts and reuse, and the power goes at any operation. Nothing acknowledged is lost, and
-//! nothing that was cut comes back. `SYNOD_LOG_SEED` runs one seed, which a failure prints.
+//! syncs, truncations and file reuse, with a power loss at any operation. Nothing acknowledged is
+//! lost, and no truncated batch reappears. `SYNOD_LOG_SEED` runs one seed, which a failure prints.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -24,23 +24,23 @@ fn key(partition: u32) -> PartitionKey {
     PartitionKey { topic: *b"sixteen bytes id", partition }
 }
 
-/// What one log is expected to be.
+/// The expected state of one log.
 #[derive(Default)]
 struct Model {
     batches: BTreeMap<u64, Bytes>,
     end: u64,
-    /// Up to here somebody was told that it is durable.
+    /// End of the offsets that were acknowledged as durable.
     told_end: u64,
     /// The mark that the journal holds.
     mark: u64,
     leader_epoch: i32,
-    /// A cut to here is in progress.
+    /// The target of a truncation in progress.
     cut: Option<u64>,
-    /// Nobody else has a copy: it is told of only with its mark, or if it is in the WAL.
+    /// The log has no other replica, so batches are acknowledged only below its mark or WAL end.
     is_sole: bool,
 }
 
-/// What goes when the process ends.
+/// The in-memory state, which a crash loses.
 struct Process {
     data_dir: DataDir,
     journal: JournalStore,
@@ -57,7 +57,7 @@ struct Run {
     life: u64,
     /// With more than one, the disk's operations are in any order.
     replay_thread_count: usize,
-    /// Counts what the test is about.
+    /// Coverage counters.
     seen: Seen,
 }
 
@@ -157,21 +157,21 @@ impl Run {
         Ok(())
     }
 
-    /// Compares every log with what it has to be, and takes it for that from now on.
+    /// Checks every recovered log against its model, and updates the model to match it.
     fn check_start(&mut self) -> Result<(), Dead> {
         let Some(process) = &mut self.process else { return Err(Dead) };
         let mut marks = Vec::new();
         for (key, log) in &mut process.logs {
             let model = self.models.get_mut(key).expect("known");
-            assert_eq!(log.faulty(), None, "{key}: told up to {}", model.told_end);
+            assert_eq!(log.faulty(), None, "{key}: acked up to {}", model.told_end);
             let told = model.cut.take().map_or(model.told_end, |end| end.min(model.told_end));
-            assert!(log.end() >= told, "{key} ends at {}, told {told}", log.end());
+            assert!(log.end() >= told, "{key} ends at {}, acked up to {told}", log.end());
             let held = read_all(&log.view(), 0, log.end());
             let expected = model.batches.range(..log.end()).map(|(_, batch)| batch.clone());
-            assert!(held.into_iter().eq(expected), "{key} holds what was cut");
+            assert!(held.into_iter().eq(expected), "{key} has truncated batches");
             model.batches.split_off(&log.end());
             model.end = log.end();
-            // What a start finds is durable before anybody hears of it.
+            // Recovered batches are made durable before they are acknowledged.
             log.sync_segments()?;
             marks.push(JournalRecord::Mark { key: *key, durable_end: log.end() });
             model.told_end = told;
@@ -249,7 +249,7 @@ impl Run {
         Ok(())
     }
 
-    /// What is durable is told to somebody.
+    /// Acknowledges the partition's durable batches.
     fn tell(&mut self, key: PartitionKey) {
         let Some(process) = &self.process else { return };
         let (log, model) = (&process.logs[&key], self.models.get_mut(&key).expect("known"));
@@ -260,7 +260,7 @@ impl Run {
         model.told_end = model.told_end.max(end);
     }
 
-    /// Returns whether a round was run.
+    /// Runs the WAL's next preparation and round, if there are any.
     fn round(&mut self) -> Result<(), Dead> {
         let Some(process) = &mut self.process else { return Err(Dead) };
         if let Some(preparation) = process.wal.poll_preparation() {
@@ -328,7 +328,7 @@ impl Run {
 
     fn journal_mark(&mut self, key: PartitionKey) -> Result<(), Dead> {
         let Some(process) = &mut self.process else { return Err(Dead) };
-        // A mark that was lowered for a cut is not raised before it.
+        // A mark that was lowered for a truncation stays low until the truncation is done.
         let most = self.models[&key].cut.unwrap_or(u64::MAX);
         let durable_end = process.logs[&key].segment_synced_end().min(most);
         process.journal.write(&[JournalRecord::Mark { key, durable_end }])?;
@@ -337,7 +337,7 @@ impl Run {
         Ok(())
     }
 
-    /// Cuts a log as the rules say.
+    /// Truncates a log after syncing it, lowering its mark and invalidating its WAL entries.
     fn cut(&mut self) -> Result<(), Dead> {
         let key = self.any_key();
         let model = self.models.get_mut(&key).expect("known");
@@ -354,7 +354,7 @@ impl Run {
         if process.wal.invalidate(key) {
             let before = self.seen.invalidated;
             for tries in 0.. {
-                assert!(tries < 50, "an invalidation finds space");
+                assert!(tries < 50, "the invalidation was never written");
                 self.round()?;
                 self.sync_segments()?;
                 if self.seen.invalidated > before {
@@ -372,11 +372,11 @@ impl Run {
         Ok(())
     }
 
-    /// One process from its start to its end.
+    /// Runs one incarnation, from startup to shutdown or crash.
     fn live(&mut self) {
         self.plan_faults(300);
         let started = self.start();
-        // What the test itself reads is not disturbed.
+        // Do not inject faults into the test's own checks.
         self.disk.clear_faults();
         match started {
             Ok(()) => {}
@@ -399,7 +399,7 @@ impl Run {
         self.die();
     }
 
-    /// A clean end: what the WAL holds is not needed any more.
+    /// A clean shutdown: syncs all logs and deletes the WAL.
     fn stop(&mut self) -> Result<(), Dead> {
         for partition in 0..KEY_COUNT {
             let Some(process) = &mut self.process else { return Err(Dead) };
@@ -450,7 +450,7 @@ fn run(seed: u64) -> Seen {
 }
 
 #[test]
-fn nothing_told_is_lost_and_nothing_cut_comes_back() {
+fn acked_batches_survive_and_truncated_batches_never_reappear() {
     if let Ok(seed) = std::env::var("SYNOD_LOG_SEED") {
         println!("{:?}", run(seed.parse().expect("a number")));
         return;
@@ -472,7 +472,7 @@ fn nothing_told_is_lost_and_nothing_cut_comes_back() {
     assert!(all.stopped > 20, "{all:?}");
 }
 
-/// The model can fail: where the WAL is not told of a cut, what was cut comes back.
+/// Checks that the test can fail: without an invalidation, truncated batches reappear.
 #[cfg(feature = "planted-bugs")]
 #[test]
 fn a_missing_invalidation_is_found() {
@@ -485,7 +485,7 @@ fn a_missing_invalidation_is_found() {
 }
 
 #[test]
-fn logs_are_brought_up_to_date_on_several_threads() {
+fn replay_works_on_several_threads() {
     let mut replayed = 0;
     for seed in 0..20 {
         let mut run = Run::new(seed);
@@ -506,10 +506,10 @@ fn logs_are_brought_up_to_date_on_several_threads() {
     assert!(replayed > 50, "{replayed}");
 }
 
-/// A file is used again as soon as nothing in it is needed, here without any time between, and the
-/// write that begins it is torn: what it covers of the old frames is no loss.
+/// A file is reused as soon as its entries are obsolete, here without a tick in between, and the
+/// first new write is torn. Recovery must not report the overwritten old frames as lost.
 #[test]
-fn a_file_that_is_used_again_at_once_may_be_torn() {
+fn torn_first_write_to_a_reused_file_loses_nothing() {
     let begin = |seed| {
         let mut run = Run::new(seed);
         run.start().expect("a new directory");
@@ -548,7 +548,7 @@ fn a_file_that_is_used_again_at_once_may_be_torn() {
 }
 
 impl Run {
-    /// Appends to a log and to the WAL, and syncs all segments. Returns where the round began.
+    /// Appends through the WAL and syncs all segments. Returns the round's first operation number.
     fn append_and_sync_segments(&mut self) -> Result<u64, Dead> {
         self.append()?;
         self.sync()?;
@@ -567,7 +567,7 @@ impl Run {
         Ok(operation)
     }
 
-    /// What stands at the beginning of the WAL files.
+    /// The header bytes of both WAL files.
     fn wal_heads(&self) -> Vec<Vec<u8>> {
         let head = |slot| {
             let path = format!("/data/carrier/0-{slot}");

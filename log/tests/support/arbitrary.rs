@@ -1,4 +1,4 @@
-//! Recovery on arbitrary bytes: what the fuzz target and its deterministic replay both do.
+//! Recovery on arbitrary bytes, shared by the fuzz target and its deterministic replay.
 
 #![allow(unreachable_pub, reason = "shared with the fuzz target")]
 
@@ -36,7 +36,7 @@ pub fn join(mark: u8, files: &[(&str, Vec<u8>)]) -> Vec<u8> {
     input
 }
 
-/// Opens a log made of the input and uses it. Panics if the log breaks a promise.
+/// Opens a log made of the input and uses it. Panics if the log violates an invariant.
 pub fn recover(input: &[u8]) {
     let Some((mark, mut rest)) = input.split_first() else { return };
     let memory = MemoryStorage::new(0);
@@ -54,7 +54,7 @@ pub fn recover(input: &[u8]) {
     let storage: Arc<dyn Storage> = Arc::new(memory);
     let Some((start, end)) = open_and_use(&storage, mark) else { return };
     let again = open_and_use(&storage, end.min(mark).max(start));
-    assert!(again.is_some_and(|(s, e)| s >= start && e >= end), "a second start keeps it all");
+    assert!(again.is_some_and(|(s, e)| s >= start && e >= end), "a second recovery lost batches");
 }
 
 fn open_and_use(storage: &Arc<dyn Storage>, mark: u64) -> Option<(u64, u64)> {
@@ -67,11 +67,11 @@ fn open_and_use(storage: &Arc<dyn Storage>, mark: u64) -> Option<(u64, u64)> {
     let (mut log, report) = match opened {
         Ok(opened) => opened,
         Err(LogError::StartUnknown { .. }) => return None,
-        Err(error) => panic!("an intact device, and yet: {error}"),
+        Err(error) => panic!("recovery failed on a healthy device: {error}"),
     };
     assert!(log.start() <= log.durable_end() && log.durable_end() <= log.end());
     let missing = log.end() < mark && log.start() < mark;
-    assert!(!missing || !report.faulty.is_empty(), "what is missing below the mark is reported");
+    assert!(!missing || !report.faulty.is_empty(), "a loss below the mark was not reported");
     let (view, end) = (log.view(), log.end());
     let mut next = view.start();
     while next < end {

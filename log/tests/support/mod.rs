@@ -1,4 +1,4 @@
-//! What the tests of this package share: batches, and running jobs inline.
+//! Shared test helpers: building batches and running jobs inline.
 #![allow(dead_code, unreachable_pub, reason = "each test crate uses its own part")]
 
 use std::path::Path;
@@ -9,7 +9,7 @@ use synod_log::batch::{Batch, HEADER_SIZE, TRANSACTIONAL_BIT};
 use synod_log::storage::Storage;
 use synod_log::{Log, LogConfig, LogView, RecoveryReport};
 
-/// How a test batch is to look.
+/// A builder for test batches.
 #[derive(Debug, Clone)]
 pub struct BatchSpec {
     pub base_offset: u64,
@@ -81,7 +81,7 @@ impl BatchSpec {
     }
 }
 
-/// Settings under which everything happens soon.
+/// Small sizes, so that rolls, index entries and preallocation occur after few appends.
 pub fn small_config() -> LogConfig {
     LogConfig {
         segment_size: 16_384.try_into().expect("not zero"),

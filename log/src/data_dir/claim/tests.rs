@@ -1,4 +1,4 @@
-//! Ids, starts and memberships over crashes, and directories from before there were any.
+//! Tests of directory ids, incarnations and memberships across crashes and format upgrades.
 
 use super::*;
 use crate::identity::{IncarnationHistory, Member, Start};
@@ -22,7 +22,7 @@ fn initial_membership(own: DirectoryId) -> InitialMembership {
     InitialMembership { cluster_id: CLUSTER, members }
 }
 
-/// One start of a broker: claims, joins its cluster if it has none, opens.
+/// Simulates a startup: claims the directory, joins the cluster if necessary, and opens it.
 fn start(disk: &MemoryStorage) -> Result<(DirectoryId, u64, DataDir), DataDirError> {
     let mut claimed = claim(disk)?;
     if claimed.initial_membership().is_none() {
@@ -55,14 +55,14 @@ fn each_start_is_counted_and_the_id_stays() {
     assert!(!dir.is_new());
 }
 
-/// The cluster refuses a start whose number it knows of another one.
+/// The cluster rejects an incarnation that reuses the number of another one.
 #[test]
-fn a_full_disk_counts_starts_as_well() {
+fn incarnations_are_counted_on_a_full_disk() {
     let disk = MemoryStorage::new(0);
     drop(start(&disk).expect("healthy"));
     disk.set_capacity(Some(0));
     for expected in 2..5 {
-        assert_eq!(claim(&disk).expect("a full disk is an ordinary one").start(), expected);
+        assert_eq!(claim(&disk).expect("a full disk does not prevent a claim").start(), expected);
         disk.crash();
     }
     disk.set_capacity(None);
@@ -73,10 +73,10 @@ fn a_full_disk_counts_starts_as_well() {
     assert_eq!(claim(&disk).expect("healthy").start(), 6);
 }
 
-/// Whatever was told to others before the power went holds after it: the id once a claim returned,
-/// the membership once joining returned; and no start has the number of an earlier one.
+/// The directory id is durable once `claim` returns, and the membership once `join` returns. No
+/// incarnation number is reused.
 #[test]
-fn the_power_may_go_anywhere() {
+fn identity_survives_a_power_loss_at_any_point_of_the_first_startup() {
     let disk = MemoryStorage::new(0);
     drop(start(&disk).expect("healthy"));
     let operations = disk.operation_count();
@@ -112,12 +112,12 @@ fn the_power_may_go_anywhere() {
 }
 
 #[test]
-fn a_directory_from_before_there_were_ids_gets_one() {
+fn format_1_directory_gets_a_directory_id() {
     let disk = MemoryStorage::new(0);
     let dir = DataDir::open(Arc::new(disk.clone()), root(), ALONE, 2).expect("healthy");
     let identity = dir.identity();
     drop(dir);
-    let meta = String::from_utf8(disk.content(&root().join(META)).expect("there")).expect("text");
+    let meta = String::from_utf8(disk.content(&root().join(META)).expect("exists")).expect("text");
     let old = old_meta(&meta);
     disk.install(&root().join(META), old.as_bytes()).expect("healthy");
     for newer in [NODE_IDENTITY, STARTS] {
@@ -131,10 +131,10 @@ fn a_directory_from_before_there_were_ids_gets_one() {
     drop(dir);
     disk.crash();
     assert_eq!(claim(&disk).expect("valid").directory(), NEW, "the id stays");
-    assert_eq!(disk.content(&root().join(META)).expect("there"), old.as_bytes());
+    assert_eq!(disk.content(&root().join(META)).expect("exists"), old.as_bytes());
 }
 
-/// What format 1 wrote.
+/// Converts the text of a `meta` file to format 1.
 fn old_meta(meta: &str) -> String {
     let text = meta.replace("format 2", "format 1");
     let (text, _) = text.split_once("crc32").expect("a checksum");
@@ -145,7 +145,7 @@ fn drawn(claimed: &ClaimedDir, random: u8) -> Start {
     Start { number: claimed.start(), random: [random; 16] }
 }
 
-/// A start that asks to be registered under a random number; `hears` of its registration or not.
+/// Runs an incarnation that requests registration, and receives the confirmation if `hears`.
 fn ask(disk: &MemoryStorage, random: u8, hears: bool) -> (Start, IncarnationHistory) {
     let claimed = claim(disk).expect("healthy");
     let (start, incarnation_history) =
@@ -160,13 +160,13 @@ fn ask(disk: &MemoryStorage, random: u8, hears: bool) -> (Start, IncarnationHist
 }
 
 #[test]
-fn a_directory_goes_back_to_every_start_that_others_may_know_and_a_copy_does_not() {
+fn history_has_every_possibly_registered_incarnation_and_an_older_copy_does_not() {
     let disk = MemoryStorage::new(0);
     let (first, _) = ask(&disk, 1, true);
     let copy = disk.fork(1);
     let (second, incarnation_history) = ask(&disk, 2, false);
     assert_eq!(incarnation_history, IncarnationHistory { since: 1, starts: vec![first] });
-    // One that asks nobody leaves no trace.
+    // An incarnation that does not request registration is not added to the history.
     drop(claim(&disk).expect("healthy"));
     disk.set_capacity(Some(0));
     let (fourth, incarnation_history) = ask(&disk, 4, true);
@@ -188,9 +188,9 @@ fn a_directory_goes_back_to_every_start_that_others_may_know_and_a_copy_does_not
     }
 }
 
-/// However many starts hear nothing, what the cluster knows is not forgotten.
+/// The last confirmed incarnation is kept, however many unconfirmed ones follow.
 #[test]
-fn few_starts_are_remembered() {
+fn incarnation_history_is_bounded() {
     let disk = MemoryStorage::new(0);
     let (known, _) = ask(&disk, 1, true);
     let last = (2..100).map(|random| ask(&disk, random, false)).reduce(|_, latest| latest);
@@ -201,7 +201,7 @@ fn few_starts_are_remembered() {
     );
     let claimed = claim(&disk).expect("healthy");
     assert!(claimed.starts().incarnation_history().has(last));
-    // A start of somebody else settles nothing.
+    // Confirming an incarnation of another copy changes nothing.
     claimed.starts().confirm(Start { random: [0; 16], ..last }).expect("healthy");
     assert!(claimed.starts().incarnation_history().has(known));
     claimed.starts().confirm(last).expect("healthy");
@@ -209,11 +209,11 @@ fn few_starts_are_remembered() {
 }
 
 #[test]
-fn a_refused_copy_stays_refused() {
+fn rejection_of_an_older_copy_is_persistent() {
     let disk = MemoryStorage::new(0);
     drop(start(&disk).expect("healthy"));
     disk.set_capacity(Some(0));
-    claim(&disk).expect("healthy").starts().refuse(7).expect("it takes no space");
+    claim(&disk).expect("healthy").starts().refuse(7).expect("needs no disk space");
     disk.crash();
     for _ in 0..3 {
         let refused = claim(&disk).expect_err("an older copy").to_string();
@@ -221,7 +221,7 @@ fn a_refused_copy_stays_refused() {
     }
 }
 
-/// The files are as builds without incarnation histories wrote them, at two starts of node 1.
+/// The fixtures were written by two startups of node 1 with a build without incarnation histories.
 #[test]
 fn a_directory_from_before_incarnation_histories_gets_one_and_keeps_it() {
     let disk = MemoryStorage::new(0);
@@ -236,14 +236,14 @@ fn a_directory_from_before_incarnation_histories_gets_one_and_keeps_it() {
     for number in 3..6 {
         let claimed = claim();
         assert_eq!(claimed.start(), number);
-        // Whatever is known of the time before may be its own, and nothing later.
+        // Any incarnation before the upgrade is accepted as this directory's, and no later one.
         assert_eq!(
             claimed.starts().incarnation_history(),
             IncarnationHistory { since: 3, starts: Vec::new() }
         );
     }
-    // That build again, which counts in its own way: in the node identity file, or on a full disk
-    // here.
+    // The old build runs again. It updates only the count: in the node identity file, or on a full
+    // disk in `starts`.
     disk.install(&root().join(NODE_IDENTITY), node_identity).expect("healthy");
     let mut counted = 9_u64.to_le_bytes().to_vec();
     counted.extend(crc32fast::hash(&counted).to_le_bytes());
@@ -255,7 +255,7 @@ fn a_directory_from_before_incarnation_histories_gets_one_and_keeps_it() {
 }
 
 #[test]
-fn lost_and_corrupt_node_identities_are_refused() {
+fn lost_and_corrupt_node_identities_are_rejected() {
     let broken = |break_it: &dyn Fn(&MemoryStorage)| {
         let disk = MemoryStorage::new(0);
         drop(start(&disk).expect("healthy"));
@@ -264,12 +264,12 @@ fn lost_and_corrupt_node_identities_are_refused() {
     };
     let lost = broken(&|disk| disk.remove_file(&root().join(NODE_IDENTITY)).expect("healthy"));
     assert!(lost.starts_with("/var/data has lost its enrolment; restore it"), "{lost}");
-    // A node identity file alone is no empty directory: what it promised is gone.
+    // A formatted directory without `meta` must not count as empty: its promises may be lost.
     let lost = broken(&|disk| disk.remove_file(&root().join(META)).expect("healthy"));
     assert!(lost.starts_with("/var/data has lost its meta; restore it"), "{lost}");
     let corrupted = broken(&|disk| {
         let path = root().join(NODE_IDENTITY);
-        let mut content = disk.content(&path).expect("there");
+        let mut content = disk.content(&path).expect("exists");
         content[60] ^= 1;
         disk.install(&path, &content).expect("healthy");
     });
@@ -278,7 +278,7 @@ fn lost_and_corrupt_node_identities_are_refused() {
 }
 
 #[test]
-fn another_nodes_directory_is_refused_even_before_it_has_data() {
+fn another_nodes_directory_is_rejected_even_before_it_has_data() {
     let disk = MemoryStorage::new(0);
     drop(claim(&disk).expect("healthy"));
     let error = DataDir::claim(Arc::new(disk.clone()), root(), 3, NEW).expect_err("node 2's");

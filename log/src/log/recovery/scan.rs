@@ -1,4 +1,4 @@
-//! Going over the segments of a log that is being recovered.
+//! The segment scan of log recovery.
 
 use std::collections::VecDeque;
 use std::io;
@@ -20,39 +20,40 @@ use crate::start::StartFile;
 use crate::storage::{File, Storage, find_nonzero, remove_if_there};
 use crate::walk::{Frame, Walker};
 
-/// How far behind a bad frame is wiped.
+/// Number of bytes that are zeroed from an invalid frame on.
 const WIPE_SIZE: u64 = 1 << 20;
 
-/// How far behind an end without a bad frame bytes to wipe are looked for.
+/// Number of bytes after a clean log end that are searched for stale data to zero.
 const LOOK_SIZE: u64 = 64 << 10;
 
-/// What is known while a log is being recovered.
+/// The state of a recovery in progress.
 pub(super) struct Recovery<'a> {
     pub(super) storage: &'a Arc<dyn Storage>,
     pub(super) dir: &'a Path,
     pub(super) interval: u32,
     pub(super) mark: u64,
     pub(super) epochs: EpochHistory,
-    /// The history's file is whole.
+    /// The leader epoch file is intact.
     pub(super) epochs_intact: bool,
-    /// Where it is not: offsets of batches whose epochs contradict one another.
+    /// If the epoch history was rebuilt: offsets of batches whose epochs contradict one another.
     pub(super) contradicting: Vec<Range<u64>>,
     pub(super) report: RecoveryReport,
     pub(super) segments: Vec<Arc<Segment>>,
     pub(super) unsealed: Vec<Arc<Segment>>,
-    /// Set where the last segment's batches end in bytes below the mark that are not readable.
+    /// Set if the last segment's readable batches end below the durability mark.
     pub(super) tail_faulty: Option<Range<u64>>,
     pub(super) is_dir_synced: bool,
 }
 
 impl Recovery<'_> {
-    /// Ends what a crash interrupted: segments that are joined in the one before them are removed.
+    /// Finishes an interrupted compaction by removing segments that were merged into an earlier
+    /// one.
     pub(super) fn drop_joined(&mut self, found: &mut Found, joined: &Range<u64>) -> LogResult<()> {
         let is_inside = |base: u64| joined.start < base && base < joined.end;
         let first = found.segments.iter().find(|(base, _)| *base == joined.start);
         let are_left = found.segments.iter().any(|(base, _)| is_inside(*base));
         let Some(&(base, size)) = first.filter(|_| are_left) else { return Ok(()) };
-        // Only its batches tell whether the new file has taken its place.
+        // Only a scan of its batches shows whether the merged file has replaced the first one.
         let segment = Segment::at(self.storage, self.dir, base, self.interval);
         let file = segment.file().map_err(LogError::io(segment.path()))?;
         let mut walker = Walker::new(&*file, 0, base, size);
@@ -82,8 +83,8 @@ impl Recovery<'_> {
         start_file: &StartFile,
     ) -> LogResult<u64> {
         let mut start = start_file.get();
-        // A renamed segment is the sign that the log starts behind it, for as long as there is no
-        // space to write the start down.
+        // A segment renamed as deleted records that the log starts after it, until there is disk
+        // space to store the log start offset.
         if let Some(deleted) = found.deleted.last() {
             let next = found.segments.iter().find(|(base, _)| base > deleted);
             start = start.max(next.map_or(*deleted, |(base, _)| *base));
@@ -107,9 +108,9 @@ impl Recovery<'_> {
         Ok(start)
     }
 
-    /// Removes segments that begin behind the mark and behind a gap at the log's head: of files
-    /// whose names no sync has covered, a crash may leave the later ones alone. Nobody was told of
-    /// what is in them.
+    /// Removes all segments if the first one starts after both the log start and the mark. A crash
+    /// before a directory sync can keep later files and lose earlier ones. None of their batches
+    /// was acknowledged.
     pub(super) fn drop_headless(&mut self, found: &mut Found, start: u64) -> LogResult<()> {
         let first = found.segments.first().map_or(start, |(base, _)| *base);
         if first > start && first > self.mark {
@@ -138,8 +139,7 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Takes a segment that holds acknowledged records and cannot be read out of the log, without
-    /// destroying it.
+    /// Renames an unreadable segment with acknowledged records, to keep it outside the log.
     fn set_aside(&self, base: u64) -> LogResult<()> {
         let path = self.dir.join(file_name(base, LOG_SUFFIX));
         let aside = path.with_extension("log.corrupt");
@@ -156,7 +156,7 @@ impl Recovery<'_> {
             let next_base = found.get(i + 1).map(|(next, _)| *next);
             if let Some(previous) = self.segments.last() {
                 let end = previous.end();
-                assert!(end <= base, "a segment ends where the next begins, or before");
+                assert!(end <= base, "segments overlap");
                 if end != base && end >= self.mark {
                     return self.cut_segments(&found[i..]);
                 }
@@ -198,7 +198,7 @@ impl Recovery<'_> {
         rewritten.map_err(LogError::io(segment.path()))
     }
 
-    /// Takes a sealed segment's footer for the truth, if it fits what surrounds it.
+    /// Loads a sealed segment from its footer, if that matches the file size and the next segment.
     fn trust(&mut self, segment: &Segment, next_base: u64, file_size: u64) -> bool {
         let Some(footer) = segment.index.read_footer() else { return false };
         let size = u64::from(footer.size);
@@ -289,9 +289,9 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Begins at the last index entry that can be relied upon: none behind `next_base`, which a
-    /// file may have that was copied when the log was another. Also returns the greatest timestamp
-    /// before it.
+    /// Starts a scan at the last reliable index entry, and also returns the greatest timestamp
+    /// before it. Ignores entries after `next_base`, which an index copied from another state of
+    /// the log may have.
     fn enter<'f>(
         &self,
         segment: &Segment,
@@ -311,7 +311,7 @@ impl Recovery<'_> {
         Ok((Walker::new(file, 0, segment.base(), file_size), -1))
     }
 
-    /// Looks at the next frame: beyond the mark in full, below it at what the header tells.
+    /// Checks the next frame: in full beyond the mark, and only its header below the mark.
     fn step(&self, walker: &mut Walker<'_>, next_base: Option<u64>) -> io::Result<Frame> {
         let frame = walker.peek()?;
         let Frame::Batch(header) = frame else { return Ok(frame) };
@@ -344,8 +344,8 @@ impl Recovery<'_> {
         Ok(matches!(next, Frame::Bad(Corruption::BaseOffset { found, .. }) if found < self.mark))
     }
 
-    /// Checks the batches just below the mark in full. Their headers are in order, so a corrupt one
-    /// hides nothing but itself.
+    /// Verifies the checksums of the batches just below the mark. Their headers are valid, so a
+    /// corrupt batch does not affect the others.
     fn check_tail(&mut self, walker: &mut Walker<'_>, tail: &VecDeque<(u64, BatchHeader)>) {
         for (position, header) in tail {
             walker.seek(*position, header.base_offset());
@@ -361,7 +361,7 @@ impl Recovery<'_> {
         }
     }
 
-    /// Wipes what lies close behind the end of the last segment.
+    /// Zeroes stale bytes just after the end of the last segment.
     fn wipe(
         &mut self,
         segment: &Segment,
@@ -372,7 +372,7 @@ impl Recovery<'_> {
         let file = segment.file().map_err(io)?;
         let size = if bad.is_some() { WIPE_SIZE } else { LOOK_SIZE };
         let near = rest.start..rest.end.min(rest.start + size);
-        // What cannot be read is wiped too.
+        // An unreadable range is zeroed too.
         let dirty = find_nonzero(&*file, near.clone()).unwrap_or(Some(near.start)).is_some();
         if !dirty {
             return Ok(());
@@ -387,10 +387,10 @@ impl Recovery<'_> {
         segment.wipe(near).map_err(io)
     }
 
-    /// Removes segments behind a cut, the newest first, so that a crash leaves no gap.
+    /// Removes the segments after a truncation point, newest first, so that a crash leaves no gap.
     fn cut_segments(&mut self, behind: &[(u64, u64)]) -> LogResult<()> {
         let was_acked = |(base, _): &(u64, u64)| *base < self.mark;
-        assert!(!behind.iter().any(was_acked), "nothing is cut that was acknowledged");
+        assert!(!behind.iter().any(was_acked), "removing an acknowledged segment");
         for (base, _) in behind.iter().rev() {
             self.remove_segment(*base)?;
         }
@@ -399,12 +399,12 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Finds where the log starts, and sees that it has a segment to append to.
+    /// Determines the log start offset, and ensures that there is a segment to append to.
     pub(super) fn recover_start(&mut self, start: u64) -> LogResult<u64> {
         let end = self.segments.last().map_or(0, |s| s.end());
         let first = self.segments.first().map_or(start, |s| s.base());
         if first > start {
-            // A file is missing at the head, and nothing says that it was to go.
+            // The first segment is missing, and no deletion was recorded.
             self.report.faulty.insert(0, start..first.min(self.mark.max(start)));
             self.report.faulty.retain(|range| !range.is_empty());
         }
@@ -421,7 +421,7 @@ impl Recovery<'_> {
             self.unsealed.clear();
             let created = Segment::create(self.storage, self.dir, start, self.interval)
                 .map_err(LogError::io(self.dir))?;
-            // The first sync of a new log covers its name, too.
+            // The first sync of a new log also syncs the directory.
             if !is_new {
                 self.storage.sync_dir(self.dir).map_err(LogError::io(self.dir))?;
             }
@@ -437,9 +437,9 @@ impl Recovery<'_> {
         }
         let last = self.segments.last().cloned();
         self.unsealed.retain(|s| last.as_ref().is_none_or(|last| !Arc::ptr_eq(s, last)));
-        debug_assert!(self.report.faulty.is_sorted_by_key(|range| range.start), "faults ascend");
+        debug_assert!(self.report.faulty.is_sorted_by_key(|range| range.start), "unsorted ranges");
         let was_acked = |range: &Range<u64>| range.start < self.mark;
-        debug_assert!(self.report.faulty.iter().all(was_acked), "nothing else is missed");
+        debug_assert!(self.report.faulty.iter().all(was_acked), "faulty range beyond the mark");
         Ok(start)
     }
 
@@ -450,7 +450,7 @@ impl Recovery<'_> {
         if !self.epochs_intact {
             self.report.epochs_rebuilt = true;
             changed = true;
-            // Those that recovery came to end their segment.
+            // The scan ended a segment at any contradiction that it reached. Report the others.
             let is_held = |range: &Range<u64>| {
                 let holds = |s: &Arc<Segment>| s.base() <= range.start && range.start < s.end();
                 range.end > start && self.segments.iter().any(holds)
@@ -458,19 +458,19 @@ impl Recovery<'_> {
             self.report.faulty.extend(self.contradicting.drain(..).filter(is_held));
             self.report.faulty.sort_by_key(|range| range.start);
         }
-        // Batches before the start, in the first segment, are still walked over.
+        // Keep the epochs of the whole first segment: scans also read batches before the start.
         changed |= self.epochs.trim(self.segments.first().map_or(start, |s| s.base()));
-        // A repair of a faulty tail needs its epochs. Nothing is appended before a cut drops them.
+        // Repairing a faulty tail needs its epochs. A truncation drops them before any append.
         if changed && !(self.epochs_intact && self.tail_faulty.is_some()) {
             file.replace(&self.epochs).map_err(LogError::io(file.path()))?;
         }
         Ok(())
     }
 
-    /// Finds the history again from the batches if its file is corrupt, before anything goes by it.
-    /// Notes which batches contradict it or one another.
+    /// Rebuilds the epoch history from the batches if its file is corrupt, before anything uses it.
+    /// Records the batches that contradict it or one another.
     fn rebuild_epochs(&mut self, found: &[(u64, u64)]) -> LogResult<()> {
-        // A history that tells of nothing has lost its content where something was acknowledged.
+        // An empty history is corrupt if the log has acknowledged batches.
         let was_acked = |(base, size): &(u64, u64)| *size > 0 && *base < self.mark;
         if self.epochs.entries().is_empty() && found.iter().any(was_acked) {
             self.epochs_intact = false;
@@ -491,7 +491,7 @@ impl Recovery<'_> {
             loop {
                 let Frame::Batch(header) = walker.peek().map_err(LogError::io(segment.path()))?
                 else {
-                    // What is readable behind corruption tells of epochs, too.
+                    // Intact batches after a corrupt range also contribute their epochs.
                     if walker.offset() < next_base.unwrap_or(self.mark) && walker.find_intact() {
                         continue;
                     }
@@ -531,16 +531,16 @@ fn rewrite_batches(
     Ok(end)
 }
 
-/// Notes the next batch's epoch in a history whose first `known_count` entries are intact. Returns
-/// what cannot be relied upon if it contradicts the history.
+/// Adds the next batch's epoch to a history whose first `known_count` entries are intact. If it
+/// contradicts the history, returns the offsets that are unreliable.
 fn note_epoch(
     epochs: &mut EpochHistory,
     known_count: usize,
     header: &BatchHeader,
 ) -> Option<Range<u64>> {
     let (epoch, mut faulty) = (header.leader_epoch(), header.base_offset()..header.end_offset());
-    // Epochs never fall. Either this one is corrupt or a higher one before it, and nobody can tell
-    // which: so the batches of both are given up.
+    // Epochs never decrease. Either this one or an earlier, higher one is corrupt. There is no way
+    // to tell which, so the batches of both are faulty.
     let mut is_intact = true;
     while let Some(last) = epochs.entries()[known_count..].last().copied()
         && last.leader_epoch > epoch
@@ -559,8 +559,8 @@ fn note_epoch(
     (!is_next || !is_intact).then_some(faulty)
 }
 
-/// Where the intact batches end that lie behind the corruption which ends a segment. The mark may
-/// be a little behind what was acknowledged, and what is there tells of it. At least the mark.
+/// End offset of the intact batches after the corruption that ends a segment; at least `mark`. The
+/// mark may lag behind the acknowledged offsets, so these batches may have been acknowledged too.
 fn last_intact_end(segment: &Segment, mark: u64) -> io::Result<u64> {
     let file = segment.file()?;
     let mut walker = Walker::new(&*file, segment.size(), segment.end(), file.size());

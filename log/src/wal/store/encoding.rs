@@ -1,4 +1,4 @@
-//! Turning what waits into the bytes of a round.
+//! Encoding queued items into the frame of a round.
 
 use super::{Held, InFlight, Item, Place, Wal};
 use crate::batch::Batch;
@@ -90,6 +90,6 @@ fn protection(items: &[Item], batches_size: usize) -> (usize, bool) {
         return (2, false);
     }
     let has_sole = items.iter().any(|it| matches!(it, Item::Append(_, job) if job.is_sole_copy()));
-    // Parity is the smaller from here on, and no block holds both summaries of the frame.
+    // From one block on, parity is smaller than a second copy, and no block has both summaries.
     if has_sole && batches_size < BLOCK_SIZE { (2, false) } else { (1, has_sole) }
 }

@@ -1,14 +1,15 @@
 //! Zeroing old frames, so that a quiet WAL does not keep copies of deleted records.
 //!
 //! Only the file that is free for reuse is zeroed, except for its header. Recovery ignores its
-//! frames, since they lie below the floor. The WAL turns early to make the current file free.
+//! frames, since they lie below the floor. The WAL switches files early to make the current file
+//! free.
 
 use super::{PREPARE_STEP, Wal};
 use crate::wal::frame::{FRAMES_START, most_size};
 use crate::wal::round::WalPreparation;
 
 impl Wal {
-    /// Has all batches written so far zeroed, as soon as they are synced to their segments.
+    /// Schedules zeroing of all batches written so far, once they are synced to their segments.
     pub fn erase(&mut self) {
         for slot in &mut self.slots {
             slot.erase_end = slot.erase_end.max(std::mem::take(&mut slot.batches_end));
@@ -19,7 +20,7 @@ impl Wal {
         self.slots[slot].erase_end > FRAMES_START
     }
 
-    /// Leaves the current file if it is the next to be erased.
+    /// Switches to the other file if the current one is the next to be erased.
     pub(super) fn turn_to_erase(&mut self) {
         if self.needs_erasing(self.current)
             && !self.needs_erasing(1 - self.current)

@@ -1,11 +1,11 @@
-//! Freeing a WAL's files: which partitions' segments are synced when.
+//! Scheduling of the segment syncs that make WAL files reusable.
 
 use std::ops::RangeInclusive;
 
 use super::{Held, Wal};
 use crate::key::PartitionKey;
 
-/// Ticks after which the WAL's entries are synced to their segments although there is space.
+/// Idle ticks after which a partition's segments are synced even if the WAL has free space.
 const QUIET_TICKS: u64 = 5;
 
 /// Bytes of one partition after which its segments are synced. A device flushes in order, so the
@@ -16,8 +16,8 @@ const SEGMENT_SYNC_SIZES: RangeInclusive<u64> = 256 << 10..=1 << 20;
 const SEGMENT_SYNCS_PER_TICK: u64 = 32;
 
 impl Wal {
-    /// Lets time pass: a full disk is tried again, and what has been quiet for long is synced to
-    /// its segments.
+    /// Periodic maintenance: retries after a full disk, advances the floor, and schedules segment
+    /// syncs for idle partitions.
     pub fn tick(&mut self) {
         self.ticks += 1;
         self.last_tick_size = std::mem::take(&mut self.tick_size);
@@ -25,7 +25,7 @@ impl Wal {
         self.memory.tick();
         let needed = self.slots.iter().flat_map(|slot| slot.needed.values());
         let floor = needed.map(|held| held.since).min().unwrap_or(self.place.sequence);
-        assert!(floor >= self.floor, "what no longer counts does not count again");
+        assert!(floor >= self.floor, "the floor decreased");
         self.floor = floor;
         if self.segment_syncs.is_idle() {
             let keys = self.slots.iter().flat_map(|slot| slot.needed.keys().copied());
@@ -55,27 +55,27 @@ impl Wal {
         }
     }
 
-    /// A partition whose segments are to be synced, with the end that the sync has to reach. Few at
-    /// a time.
+    /// The next partition whose segments to sync, with the end that the sync has to reach. Only a
+    /// few are in flight at a time.
     pub fn poll_segment_sync(&mut self) -> Option<(PartitionKey, u64)> {
         while let Some(key) = self.segment_syncs.poll() {
             let held = self.slots.iter().filter_map(|slot| slot.needed.get(&key));
             // The older file comes first: it is often synced already.
             match held.map(|held| held.end).min() {
                 Some(end) => return Some((key, end)),
-                // A mark came, or an invalidation.
+                // A durable mark or an invalidation has made the sync unnecessary.
                 None => self.segment_syncs.handle_segments_synced(key),
             }
         }
         None
     }
 
-    /// A partition's segments are synced, or it is not here any more.
+    /// Reports that a partition's segments are synced, or that the partition was removed.
     pub fn handle_segments_synced(&mut self, key: PartitionKey) {
         self.segment_syncs.handle_segments_synced(key);
     }
 
-    /// The partitions whose marks are to be durable now, once all requested segment syncs are done.
+    /// The partitions whose durability marks should be journaled now, after their segment syncs.
     pub fn poll_marks(&mut self) -> Vec<PartitionKey> {
         let mut synced = self.segment_syncs.poll_marks();
         // The others' marks would cost a sync of the journal each, and free nothing yet.
@@ -83,7 +83,7 @@ impl Wal {
         synced
     }
 
-    /// A partition's mark is durable in the journal: up to there no WAL is needed.
+    /// Reports that a partition's mark is durable, which makes its entries up to there obsolete.
     pub fn note_mark(&mut self, key: PartitionKey, durable_mark: u64) {
         for slot in &mut self.slots {
             if slot.needed.get(&key).is_some_and(|held| held.end <= durable_mark) {

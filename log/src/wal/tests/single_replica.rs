@@ -1,4 +1,4 @@
-//! Frames with the only copy of their batches.
+//! Tests of frames whose batches have no other replica.
 
 use super::*;
 use crate::mmap::HugePage;
@@ -40,7 +40,7 @@ impl Lab {
             batch.stamp(self.log.end(), 1);
             self.log.append(&[batch]).expect("a healthy disk");
         }
-        self.log.poll_sync().expect("there is news").as_sole_copy()
+        self.log.poll_sync().expect("a sync is due").as_sole_copy()
     }
 
     fn round(&mut self, job: SyncJob) -> WalRound {
@@ -72,7 +72,7 @@ impl Lab {
     }
 }
 
-/// Batches that are enough for parity.
+/// Number of batches that makes a frame large enough for parity.
 const MANY: usize = 45;
 
 #[test]
@@ -103,7 +103,7 @@ fn any_corruption_of_the_last_batches_is_reported_after_a_tick() {
     let done = lab.wal.poll_round().expect("an empty frame").run();
     lab.finish(done);
     lab.wal.tick();
-    assert!(lab.wal.poll_round().is_none(), "one is enough");
+    assert!(lab.wal.poll_round().is_none(), "only one empty frame is written");
     let mut file = lab.file();
     file[BLOCK_SIZE - 1000..BLOCK_SIZE + 1000].fill(0xa5);
     assert_eq!(read(&[&file]).expect("reported")[&key(0)][0].batches, None);

@@ -1,4 +1,4 @@
-//! What readers of committed records see, against the model.
+//! Checks the `read_committed` view of the log against the model.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,11 +8,11 @@ use synod_log::batch::{BatchHeader, HEADER_SIZE, Marker};
 use super::Run;
 
 impl Run {
-    /// A reader of committed records comes to none of an open transaction, and passes over those of
-    /// aborted ones alone, wherever it begins.
+    /// Checks that a `read_committed` consumer, starting at any offset, sees no open transaction
+    /// and skips exactly the aborted ones.
     pub(super) fn check_transactions(&mut self) {
         let (start, end) = (self.model.start, self.model.end);
-        // Whether each batch of a transaction counts, once that has ended.
+        // For each transactional batch, whether it was committed; `None` while that is open.
         let mut outcomes: BTreeMap<u64, Option<bool>> = BTreeMap::new();
         let mut open: BTreeMap<i64, Vec<u64>> = BTreeMap::new();
         for (base, batch) in &self.model.batches {
@@ -44,7 +44,10 @@ impl Run {
         }
         let stable_end = self.log().stable_end(end);
         let first_open = outcomes.range(start..).find(|(_, outcome)| outcome.is_none());
-        assert!(first_open.is_none_or(|(base, _)| stable_end <= *base), "an open one is shown");
+        assert!(
+            first_open.is_none_or(|(base, _)| stable_end <= *base),
+            "open transaction is visible"
+        );
         assert!(!open.is_empty() || stable_end == end, "nothing is open");
         let from = start + self.random.below(end - start + 1);
         let Some(from) = self.model.batches.range(from..).next().map(|(base, _)| *base) else {
