@@ -307,6 +307,9 @@ fn rebuild(
     codec: Compression,
 ) -> Result<Batch, records::BatchError> {
     let mut builder = BatchBuilder::with_capacity(header.size());
+    if header.is_transactional() {
+        builder = builder.transactional();
+    }
     for record in records {
         let record = record?;
         builder.append(&NewRecord {
@@ -329,18 +332,13 @@ fn rebuild(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Config;
-    use crate::kafka_config::{ConfigView, StaticConfigs};
-    use crate::metadata::{BrokerId, MetadataImage, TopicImage};
+    use crate::partition::lone::topic_config;
 
     const KIB: usize = 1 << 10;
 
     /// Whether a batch with a value of this size can be validated with `Effort::Brief`.
     fn is_brief(size: usize, codec: Compression, wanted: Option<Compression>) -> bool {
-        let statics = StaticConfigs::new(&Config::default()).expect("defaults");
-        let (image, broker) = (MetadataImage::default(), BrokerId(1));
-        let view = ConfigView { image: &image, statics: &statics, broker };
-        let config = TopicConfig::new(&TopicImage::metadata_log(), &view);
+        let config = topic_config();
         let (max_batch_size, segment_size) = (1 << 30, 1 << 30);
         let config = TopicConfig { compression: wanted, max_batch_size, segment_size, ..config };
         let value = vec![0; size];
@@ -354,6 +352,22 @@ mod tests {
         let is_brief = look(Effort::Brief).is_some();
         assert!(look(Effort::Full).is_some());
         is_brief
+    }
+
+    #[test]
+    fn recompressed_batch_stays_in_its_transaction() {
+        let config = TopicConfig { compression: Some(Compression::Gzip), ..topic_config() };
+        let stamp = ProducerStamp { producer_id: 7, producer_epoch: 2, base_sequence: 5 };
+        let builders = [(BatchBuilder::new(), false), (BatchBuilder::new().transactional(), true)];
+        for (mut builder, is_transactional) in builders {
+            builder.append(&NewRecord::default()).unwrap();
+            let mut received = parse(builder.build(Compression::None, stamp).unwrap()).unwrap();
+            let validated = validate(&mut received, &config, 9, ("t", 0), Effort::Full, 0);
+            let header = *validated.unwrap().unwrap().0.header();
+            assert_eq!(header.compression(), Compression::Gzip.id());
+            assert_eq!(header.is_transactional(), is_transactional);
+            assert_eq!((header.producer_id(), header.base_sequence()), (Some(7), 5));
+        }
     }
 
     #[test]
