@@ -9,9 +9,9 @@ use super::coordinator::Coordinator;
 use super::error::GroupError;
 use super::group::Phase;
 use super::modern::{GroupType, ModernGroup};
-use super::partition_state::{deletions, is_reserved};
-use super::record::GroupRecord;
+use super::partition_state::is_reserved;
 use super::request::{Described, Listed, Reply};
+use super::retention::delete_records;
 use super::state::GroupFacts;
 
 impl Coordinator {
@@ -105,19 +105,6 @@ impl Coordinator {
         }
         // One whose end is still on its way into the log is kept until it has arrived there.
         self.put_to_rest(id);
-    }
-}
-
-/// The records that make nothing known of a group.
-pub(super) fn delete_records(id: &Str, facts: &GroupFacts, records: &mut Vec<GroupRecord>) {
-    let offsets = facts.offsets.iter().map(|(partition, _)| GroupRecord::Forgotten {
-        group: id.clone(),
-        partition: partition.clone(),
-    });
-    records.extend(offsets.chain(deletions(id, &facts.partitions, |_| true)));
-    records.extend(facts.modern.iter().flat_map(|group| group.tombstones(id)));
-    if facts.stored.is_some() {
-        records.push(GroupRecord::GroupGone { group: id.clone() });
     }
 }
 

@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use synod_wire::{Str, Uuid};
 
+use super::cause::Cause;
 use super::config::STEP_MS;
 use super::context::{Done, GroupContext, Purpose, Stored};
 use super::counters::GroupCounters;
 use super::group::{Group, Phase};
 use super::memory::GroupMemory;
 use super::modern::ModernContext;
-use super::overview::Shown;
+use super::overview::{Overview, Shown};
 use super::partition_state::Reminders;
-use super::rebalance::Cause;
 use super::record::GroupRecord;
 use super::request::GroupRequest;
 use super::retention::Retention;
@@ -351,5 +351,15 @@ impl Coordinator {
                 group.members.values().map(|m| (&m.id, &m.assignment)).collect();
             assert_eq!(logged, live, "{id}");
         }
+    }
+
+    /// The groups as they are now.
+    #[must_use]
+    pub fn overview(&self) -> Overview {
+        let live = self
+            .groups
+            .iter()
+            .map(|(id, group)| (id.clone(), (group.phase.name(), group.members.len())));
+        Overview { state: self.state().clone(), live: live.collect() }
     }
 }

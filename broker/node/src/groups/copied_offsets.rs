@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
 use synod_log::key::PartitionKey;
 use synod_wire::{Str, Uuid};
 
@@ -12,43 +11,11 @@ use super::error::GroupError;
 use super::group::Phase;
 use super::modern::GroupType;
 use super::record::{CommittedOffset, GroupRecord, TopicPartition};
-use super::request::{GroupRequest, Reply};
+use super::request::{CopyOffsets, CopyOutcome, GroupRequest, Reply, SourceOffset};
 use super::state::GroupFacts;
 use crate::calls::{Call, Calls};
 use crate::metadata::MetadataImage;
 use crate::planted::{PlantedBug, is_planted};
-
-/// A call to a group's coordinator.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct CopyOffsets {
-    pub group: String,
-    /// Positive, and greater for offsets that were read from the source later.
-    pub number: u64,
-    pub offsets: Vec<SourceOffset>,
-}
-
-/// An offset that is committed at the source, and what the mirror has of its partition.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SourceOffset {
-    pub topic: String,
-    pub topic_id: [u8; 16],
-    pub partition: i32,
-    pub offset: u64,
-    pub leader_epoch: Option<i32>,
-    pub metadata: String,
-    /// The mirror's high watermark. A consumer with a greater offset would be reset.
-    pub mirror_end: u64,
-    /// For a reversed mirror: local commits up to here are from before the topic was promoted.
-    pub shared_end: Option<u64>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum CopyOutcome {
-    Copied,
-    /// The group has members here, or has committed here.
-    InUse,
-    Failed(String),
-}
 
 impl Call for CopyOffsets {
     const KIND: i16 = -16;

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use super::rebalance::Cause;
+use super::cause::Cause;
 
 /// Rebalances that are kept for the console's timeline.
 const RECENT: usize = 20;

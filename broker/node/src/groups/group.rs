@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use synod_wire::Str;
 
+use super::cause::Trigger;
 use super::config::timeout_ms;
 use super::consumer_protocol::{CONSUMER, subscribed_topics};
 use super::error::GroupError;
 use super::member::Member;
-use super::rebalance::{Initial, Rebalance};
 use super::record::StoredGroup;
 use super::request::{Described, Join, JoinAnswer, Joined, JoinedMember, Protocol, Reply, Synced};
 
@@ -374,4 +374,22 @@ impl Group {
             assert_eq!(owner, Some(instance), "static ids name their members");
         }
     }
+}
+
+/// A rebalance in progress.
+#[derive(Clone, Debug)]
+pub(super) struct Rebalance {
+    pub(super) trigger: Trigger,
+    pub(super) started_ms: u64,
+}
+
+/// The wait for more members before a group's first generation.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Initial {
+    /// How long this round of waiting is.
+    pub(super) delay_ms: u64,
+    /// How much longer the wait may become.
+    pub(super) remaining_ms: u64,
+    /// Somebody joined during this round.
+    pub(super) joined_meanwhile: bool,
 }

@@ -2,13 +2,13 @@
 
 use synod_wire::Str;
 
+use super::cause::Cause;
 use super::config::{PENDING_MEMBERS, PROTOCOLS, PROTOCOLS_SIZE, ms, timeout_ms};
 use super::context::{GroupContext, Purpose};
 use super::coordinator::Coordinator;
 use super::error::GroupError;
 use super::group::{Group, Phase};
 use super::member::Member;
-use super::rebalance::Cause;
 use super::request::{Claim, Join, JoinAnswer, Joined, Leave, Reply};
 
 impl Coordinator {

@@ -12,6 +12,7 @@
 //! ticks and decided records, and appends the proposals to the log.
 
 mod admin;
+mod cause;
 mod config;
 mod consumer_protocol;
 mod context;
@@ -20,6 +21,7 @@ mod copied_offsets;
 mod counters;
 mod deleted_topics;
 mod error;
+mod expiry;
 mod group;
 mod join;
 mod member;
@@ -32,21 +34,21 @@ mod rebalance;
 mod record;
 pub mod request;
 mod retention;
+mod size;
 mod state;
 mod sync;
 #[cfg(test)]
 mod tests;
 mod timers;
 
+pub use cause::Cause;
 pub use coordinator::Coordinator;
-pub use copied_offsets::{CopyOffsets, CopyOutcome, SourceOffset};
 pub use counters::{CompletedRebalance, GroupCounters, RebalanceCounter};
 pub use error::GroupError;
 pub use modern::{ASSIGNORS, GroupType, ModernGroup, Partition};
 pub use overview::{Overview, Overviews, Shown};
-pub use rebalance::Cause;
 pub use record::{CommittedOffset, GroupRecord, StoredGroup, StoredMember, TopicPartition};
-pub use request::GroupRequest;
+pub use request::{CopyOffsets, CopyOutcome, GroupRequest, SourceOffset};
 pub use state::{GroupFacts, GroupsState};
 
 pub use crate::metadata::internal_topics::{OFFSETS_TOPIC, partition_of};

@@ -5,15 +5,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use synod_wire::Str;
 
-use super::coordinator::Coordinator;
 use super::partition_state::is_reserved;
 use super::state::GroupsState;
 
 /// The groups of one coordinator at some moment.
 #[derive(Clone, Debug, Default)]
 pub struct Overview {
-    state: GroupsState,
-    live: BTreeMap<Str, (&'static str, usize)>,
+    pub(super) state: GroupsState,
+    pub(super) live: BTreeMap<Str, (&'static str, usize)>,
 }
 
 impl Overview {
@@ -34,18 +33,6 @@ impl Overview {
             let (state, members) = facts.resting_state();
             (group, state, members)
         }))
-    }
-}
-
-impl Coordinator {
-    /// The groups as they are now.
-    #[must_use]
-    pub fn overview(&self) -> Overview {
-        let live = self
-            .groups
-            .iter()
-            .map(|(id, group)| (id.clone(), (group.phase.name(), group.members.len())));
-        Overview { state: self.state().clone(), live: live.collect() }
     }
 }
 

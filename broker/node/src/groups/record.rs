@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use rpds::RedBlackTreeMapSync as Map;
+use synod_log::key::PartitionKey;
 use synod_wire::modern_groups::ModernRecord;
 use synod_wire::offsets_topic::{
     GROUP_VALUE_VERSION, GroupMember, GroupMetadataKey, GroupMetadataValue,
@@ -11,7 +13,7 @@ use synod_wire::offsets_topic::{
 };
 use synod_wire::{EncodeError, Str, Uuid};
 
-use super::partition_state::StateRecord;
+use super::partition_state::{StateRecord, StoredState};
 use crate::state_log::{EncodedRecord, StateError};
 
 /// A partition of a topic, by name: groups may commit offsets of topics that no longer exist.
@@ -292,5 +294,27 @@ fn stored(value: &GroupMetadataValue) -> StoredGroup {
         leader: value.leader.as_ref().map(Str::detached),
         since_ms: Some(value.current_state_timestamp).filter(|time| *time != -1),
         members: members.collect(),
+    }
+}
+
+/// Inserts or removes the value of a key, and returns the previous one.
+pub(super) fn set<K: Ord, V: Clone>(map: &mut Map<K, V>, key: K, value: Option<V>) -> Option<V> {
+    let old = map.get(&key).cloned();
+    if let Some(value) = value {
+        map.insert_mut(key, value);
+    } else {
+        map.remove_mut(&key);
+    }
+    old
+}
+
+impl StateRecord {
+    /// The record that stores a state, or deletes it.
+    pub(in crate::groups) fn of(
+        group: &Str,
+        partition: PartitionKey,
+        stored: Option<StoredState>,
+    ) -> GroupRecord {
+        GroupRecord::State(Self { group: group.clone(), partition, stored: stored.map(Arc::new) })
     }
 }

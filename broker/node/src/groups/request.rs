@@ -7,18 +7,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use synod_wire::Str;
 use synod_wire::modern_groups::TopicPartitions;
 
-use super::copied_offsets::{CopyOffsets, CopyOutcome};
 use super::error::GroupError;
 use super::modern::{GroupType, ModernGroup, Partition};
 use super::partition_state::StateRequest;
 use super::record::{CommittedOffset, TopicPartition};
-use crate::state_log::{Request, Unserved};
-
 /// Where an answer goes; whoever asked may be gone.
 pub use crate::reply::Reply;
+use crate::state_log::{Request, Unserved};
 
 /// A request with the place for its answer.
 #[derive(Debug)]
@@ -383,4 +382,36 @@ pub struct DescribedMember {
     pub metadata: Bytes,
     /// Its assignment.
     pub assignment: Bytes,
+}
+
+/// A call to a group's coordinator.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct CopyOffsets {
+    pub group: String,
+    /// Positive, and greater for offsets that were read from the source later.
+    pub number: u64,
+    pub offsets: Vec<SourceOffset>,
+}
+
+/// An offset that is committed at the source, and what the mirror has of its partition.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceOffset {
+    pub topic: String,
+    pub topic_id: [u8; 16],
+    pub partition: i32,
+    pub offset: u64,
+    pub leader_epoch: Option<i32>,
+    pub metadata: String,
+    /// The mirror's high watermark. A consumer with a greater offset would be reset.
+    pub mirror_end: u64,
+    /// For a reversed mirror: local commits up to here are from before the topic was promoted.
+    pub shared_end: Option<u64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CopyOutcome {
+    Copied,
+    /// The group has members here, or has committed here.
+    InUse,
+    Failed(String),
 }

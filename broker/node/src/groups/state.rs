@@ -6,10 +6,10 @@ use std::sync::Arc;
 use rpds::RedBlackTreeMapSync as Map;
 use synod_wire::Str;
 
-use super::memory::Size;
 use super::modern::{GroupType, ModernGroup};
 use super::partition_state::{StateRecord, States};
-use super::record::{CommittedOffset, GroupRecord, StoredGroup, TopicPartition};
+use super::record::{CommittedOffset, GroupRecord, StoredGroup, TopicPartition, set};
+use super::size::Size;
 use crate::state_log::{EncodedRecord, StateError, StateMachine};
 
 /// The groups of one partition of the offsets topic. Cheap to clone.
@@ -159,17 +159,6 @@ impl GroupsState {
             self.groups.insert_mut(group.clone(), facts);
         }
     }
-}
-
-/// Inserts or removes the value of a key, and returns the previous one.
-pub(super) fn set<K: Ord, V: Clone>(map: &mut Map<K, V>, key: K, value: Option<V>) -> Option<V> {
-    let old = map.get(&key).cloned();
-    if let Some(value) = value {
-        map.insert_mut(key, value);
-    } else {
-        map.remove_mut(&key);
-    }
-    old
 }
 
 impl StateMachine for GroupsState {

@@ -14,10 +14,13 @@
 //! | `heartbeat.rs` | joining, leaving, and moving a member towards its target assignment |
 //! | `target.rs`, `assignors.rs` | computing the target assignment |
 //! | `classic.rs` | members that use the classic protocol; conversion in both directions |
-//! | `service.rs` | the coordinator's part: routing requests, and timers |
+//! | `commits.rs` | who may commit offsets |
+//! | `service.rs`, `context.rs` | the coordinator's part: routing requests, and timers |
 
 mod assignors;
 mod classic;
+mod commits;
+mod context;
 mod draft;
 mod heartbeat;
 mod service;
@@ -25,6 +28,6 @@ mod state;
 mod target;
 
 pub use assignors::ASSIGNORS;
+pub(super) use context::ModernContext;
 pub(super) use draft::{Progress, empty_share_group};
-pub(super) use service::ModernContext;
 pub use state::{GroupType, ModernGroup, Partition};

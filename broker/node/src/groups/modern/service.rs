@@ -1,7 +1,6 @@
 //! The coordinator's part: it routes requests to drafts of their groups, and keeps the timers.
 
 use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use synod_wire::Str;
@@ -20,39 +19,12 @@ use crate::groups::request::{
 use crate::groups::state::GroupsState;
 use crate::groups::timers::Timer;
 use crate::groups::{Cause, CompletedRebalance};
-use crate::kafka_config::{ConfigView, GroupSettings, StaticConfigs};
-use crate::metadata::{BrokerId, MetadataImage};
+use crate::kafka_config::{GroupSettings, StaticConfigs};
+use crate::metadata::BrokerId;
 use crate::text::shown;
 
 /// How much later a member expires if the log is too busy to take its removal.
 const BUSY_DELAY_MS: u64 = 50;
-
-/// What a coordinator keeps in memory for consumer groups and share groups.
-#[derive(Debug, Default)]
-pub(in crate::groups) struct ModernContext {
-    pub(in crate::groups) image: Arc<MetadataImage>,
-    statics: Arc<StaticConfigs>,
-    broker: Option<BrokerId>,
-    /// The number of undecided joins of each group. They may change its type.
-    joining: BTreeMap<Str, usize>,
-    /// Groups whose topics were compared with this image.
-    checked: BTreeSet<Str>,
-}
-
-impl ModernContext {
-    pub(in crate::groups) fn set_image(&mut self, image: &Arc<MetadataImage>) {
-        self.image = image.clone();
-        self.checked.clear();
-    }
-
-    fn settings(&self, group: &str) -> GroupSettings {
-        let broker = self.broker.unwrap_or(BrokerId(0));
-        GroupSettings::new(
-            group,
-            &ConfigView { image: &self.image, statics: &self.statics, broker },
-        )
-    }
-}
 
 impl Coordinator {
     /// Uses the group settings of a broker's configuration instead of the defaults.

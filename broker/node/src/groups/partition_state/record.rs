@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use synod_log::key::PartitionKey;
 use synod_wire::Str;
 
-use crate::groups::record::GroupRecord;
 use crate::state_log::{EncodedRecord, StateError};
 
 /// Version of the value.
@@ -74,15 +73,6 @@ pub struct StateRecord {
 impl StateRecord {
     /// Version of the key. Kafka's tools skip versions that they do not know.
     pub(in crate::groups) const KEY: i16 = 21338;
-
-    /// The record that stores a state, or deletes it.
-    pub(in crate::groups) fn of(
-        group: &Str,
-        partition: PartitionKey,
-        stored: Option<StoredState>,
-    ) -> GroupRecord {
-        GroupRecord::State(Self { group: group.clone(), partition, stored: stored.map(Arc::new) })
-    }
 
     /// The key is its version, the topic id, the partition and the group.
     pub(in crate::groups) fn encode(&self) -> EncodedRecord {

@@ -1,0 +1,69 @@
+//! The coordinator's handling of requests for partition states.
+
+use super::request::{PeekState, StateError, StateRequest};
+use super::{is_reserved, rules};
+use crate::groups::coordinator::Coordinator;
+use crate::groups::error::GroupError;
+use crate::groups::record::GroupRecord;
+use crate::groups::request::Reply;
+use crate::groups::state::GroupsState;
+
+impl Coordinator {
+    pub(crate) fn handle_state(&mut self, request: StateRequest) {
+        match request {
+            StateRequest::Read(read, reply) if self.groups.contains_key(&read.key.group) => {
+                reply.send(Err(StateError::WrongGroupType));
+            }
+            StateRequest::Read(read, reply) => {
+                let (group, epoch) = (read.key.group.clone(), self.new_state_epoch());
+                self.update(group, reply, move |state| rules::read(state, read, epoch));
+            }
+            StateRequest::Write(write, reply) => {
+                let group = write.key.group.clone();
+                self.update(group, reply, move |state| rules::write(state, write));
+            }
+            StateRequest::Peek(PeekState { key }, reply) => {
+                reply.send(Ok(rules::stored(self.state(), &key).and_then(|it| it.state.clone())));
+            }
+            StateRequest::Describe(group, reply) => {
+                let states = self.state().group(&group).map(|facts| facts.partitions.clone());
+                self.context.answer(reply, states.unwrap_or_default());
+            }
+            StateRequest::Change(group, _, reply) if self.groups.contains_key(&group) => {
+                reply.send(Err(GroupError::GroupNotFound));
+            }
+            StateRequest::Change(group, change, reply) => {
+                let (id, stamp) = (group.clone(), (self.new_state_epoch(), self.context.stamp_ms));
+                self.update(group, reply, move |state| rules::change(state, &id, change, stamp));
+            }
+        }
+    }
+
+    /// An epoch that no coordinator of this log has used.
+    fn new_state_epoch(&mut self) -> u64 {
+        self.state_epoch = self.state_epoch.wrapping_add(1);
+        self.state_epoch
+    }
+
+    /// Writes the records of `rule` if there is memory for them, and responds when they are
+    /// decided.
+    fn update<R: Send + 'static, E: From<GroupError> + Send + 'static>(
+        &mut self,
+        group: synod_wire::Str,
+        reply: Reply<Result<R, E>>,
+        rule: impl FnOnce(&GroupsState) -> Result<(Vec<GroupRecord>, R), E> + Send + 'static,
+    ) {
+        let memory = self.context.memory.clone();
+        let handler = move |state: &GroupsState| {
+            let admitted = rule(state).and_then(|(records, response)| {
+                let admitted = memory.admit_records(state, (&group, is_reserved(&group)), &records);
+                admitted.map_err(|_| GroupError::TooManyGroups)?;
+                Ok((records, Ok(response)))
+            });
+            admitted.unwrap_or_else(|error| (Vec::new(), Err(error)))
+        };
+        self.context.log.submit(handler, move |outcome| {
+            reply.send(outcome.unwrap_or_else(|reason| Err(GroupError::from(reason).into())));
+        });
+    }
+}
