@@ -2,7 +2,8 @@
 
 use std::collections::VecDeque;
 
-use super::{Acks, AppendError, AppendSlot, Appended, DeleteReply, DeletionError};
+use super::{Acks, AppendError, AppendSlot, Appended};
+use crate::reply::Reply;
 
 /// Maximum number of pending DeleteRecords requests per partition.
 const WAITING_DELETIONS: usize = 1024;
@@ -141,4 +142,18 @@ fn answer(
     {
         slot.fill(outcome(appended));
     }
+}
+
+/// Reply channel of a deletion. Carries the new log start offset.
+pub type DeleteReply = Reply<Result<u64, DeletionError>>;
+
+/// Why a deletion failed, or why its outcome is unknown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DeletionError {
+    #[error("this broker has no replica of the partition")]
+    NotHosted,
+    #[error("this broker is not the partition's leader")]
+    NotLeader,
+    #[error("the offset is beyond the high watermark")]
+    OutOfRange,
 }

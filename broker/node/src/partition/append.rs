@@ -11,7 +11,6 @@ use synod_log::key::PartitionKey;
 use synod_wire::ErrorCode;
 
 use super::fence::Claim;
-use super::transactions::Verified;
 use crate::reply::Reply;
 
 /// How durable a batch must be before it is acknowledged.
@@ -293,6 +292,18 @@ impl AppendSlot {
             reply.send(outcomes.into_iter().map_while(|outcome| outcome).collect());
         }
     }
+}
+
+/// The coordinator's confirmation that a transaction is open and includes this partition, with the
+/// partition leader's state from just before the request to the coordinator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Verified {
+    /// The leader's round.
+    pub round: u32,
+    /// The leader's log end offset.
+    pub end: u64,
+    /// The producer has a newer epoch with each transaction, Kafka's `transaction.version` 2.
+    pub has_own_epoch: bool,
 }
 
 #[cfg(test)]

@@ -6,25 +6,11 @@
 
 use synod_log::journal::JournalRecord;
 
+use super::answers::{DeleteReply, DeletionError};
 use super::change::Change;
 use super::maintenance::first_batch_base;
 use super::{Effects, Partition, PartitionError};
 use crate::metadata::named;
-use crate::reply::Reply;
-
-/// Reply channel of a deletion. Carries the new log start offset.
-pub type DeleteReply = Reply<Result<u64, DeletionError>>;
-
-/// Why a deletion failed, or why its outcome is unknown.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum DeletionError {
-    #[error("this broker has no replica of the partition")]
-    NotHosted,
-    #[error("this broker is not the partition's leader")]
-    NotLeader,
-    #[error("the offset is beyond the high watermark")]
-    OutOfRange,
-}
 
 impl Partition {
     /// Deletes the records before an offset; `None` means the high watermark. The reply, if any, is

@@ -10,8 +10,7 @@ use std::sync::Arc;
 
 use synod_etcd::messages::RangeResponse;
 
-use super::{AppendError, Partition};
-use crate::kafka_config::TopicConfig;
+use super::AppendError;
 use crate::planted::{PlantedBug, is_planted};
 
 /// A token of a lock, in one round of a partition.
@@ -61,25 +60,6 @@ impl Claim {
 pub fn token_of(client_id: &str) -> Option<i64> {
     let number = |rest: &str| rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok();
     client_id.split("fence-").skip(1).find_map(number)
-}
-
-impl Partition {
-    pub(super) fn pass_fence(
-        &self,
-        claim: Option<&Claim>,
-        config: &TopicConfig,
-    ) -> Result<(), AppendError> {
-        if config.fence_lock.as_ref() != claim.map(|claim| &claim.fence.lock) {
-            // The setting has changed since the batch arrived. The producer will retry.
-            return Err(AppendError::NotReady);
-        }
-        let Some(claim) = claim else { return Ok(()) };
-        let round = self.view.leading_round().ok_or(AppendError::NotLeader)?;
-        if claim.judge(self.view.fence().as_deref(), round)? {
-            self.view.set_fence(claim.fence.clone());
-        }
-        Ok(())
-    }
 }
 
 #[cfg(test)]

@@ -8,7 +8,8 @@ use synod_log::{Log, LogConfig, LogError};
 use synod_paxos::{NodeId, ReplicaConfig};
 
 use super::change::Change;
-use super::{Effects, EndReason, Marks, OnDemand, Partition, PartitionError};
+use super::durability::Marks;
+use super::{Effects, EndReason, OnDemand, Partition, PartitionError};
 use crate::config::Config;
 use crate::kafka_config::{SharedConfig, TopicConfig};
 use crate::limits::{
@@ -132,7 +133,7 @@ impl Partition {
             self.log.tick(self.ticks * TICK_MS);
         }
         self.expire_rejections();
-        self.charge_producers();
+        self.producer_limit.update(&self.log);
         self.view.set_corrupt_count(self.log.corrupt().len());
         if self.has_new_corruption() && self.has_peers() {
             self.end(EndReason::Corrupt);

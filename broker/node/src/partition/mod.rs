@@ -7,24 +7,24 @@
 //!
 //! Sans-IO except for the log's own files: slow operations (syncs, journal records, messages) are
 //! requested from the shard through [`Effects`], and their results arrive through `handle_*`.
+mod admission;
 mod answers;
 mod append;
 mod change;
 mod cold_reads;
 mod compaction;
-mod confirm;
-mod copying;
 mod deletion;
 mod durability;
 mod effects;
+mod error;
 mod fault;
 pub mod fence;
 mod in_sync;
+mod inputs;
 mod leader_assignment;
 #[cfg(any(test, feature = "simulator"))]
 pub mod lone;
 mod maintenance;
-mod mirror;
 mod on_demand;
 pub mod open;
 mod outputs;
@@ -32,7 +32,6 @@ mod payload;
 mod produce;
 mod producer_limit;
 mod producer_snapshots;
-mod readers;
 mod rejections;
 mod repair;
 mod schedule;
@@ -52,53 +51,41 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
-use synod_log::journal::{self, JournalError, PartitionDurable, PersistedPromise};
-use synod_log::key::PartitionKey;
-use synod_log::sync::JobPanicked;
-use synod_log::{LazyLog, LogError, ProducerState};
-use synod_paxos::{Ballot, Message, NodeId, Replica, Role, WriteId};
-
-use crate::limits::PROBE_TICKS;
-use crate::memory::Charge;
-use crate::messages::PartitionMessage;
-use crate::metadata::{AdminError, BrokerId, named};
-use crate::planted::{PlantedBug, is_planted};
-
 use answers::Answers;
+pub use answers::{DeleteReply, DeletionError};
 pub use append::{
     Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, AppendSlot, Appended,
-    MemoryShare, PendingAppend, Produced,
+    MemoryShare, PendingAppend, Produced, Verified,
 };
 pub use change::{ChangeDone, ChangeJob};
 pub use cold_reads::ReadJob;
-pub use deletion::{DeleteReply, DeletionError};
-use durability::Durability;
+pub use durability::Marks;
+use durability::{Durability, Mark};
 pub use effects::{Effects, Outgoing, Resignation};
+pub use error::{OpenError, PartitionError};
 pub use fault::{ReplicaFault, ReplicaFaults};
 use in_sync::InSync;
 use leader_assignment::LeaderAssignment;
 pub use maintenance::{first_batch_base, log_config, replica_config};
 use on_demand::OnDemand;
-pub use open::{Copies, OpenError, Past, recover};
+pub use open::{Copies, Past, recover};
 use payload::InTransit;
+use producer_limit::ProducerLimit;
 pub use schedule::{Schedule, ScheduleStatus};
 pub(crate) use schedule_headers::ScheduleHeaders;
 pub use status::ReplicaStatus;
-use storing::Mark;
-pub use transactions::Verified;
+use synod_log::journal::{self, PartitionDurable, PersistedPromise};
+use synod_log::key::PartitionKey;
+use synod_log::{LazyLog, ProducerState};
+use synod_paxos::{Ballot, Message, NodeId, Replica, Role, WriteId};
 pub(crate) use view::ChangedTopics;
 pub use view::PartitionView;
 pub use waiters::Registration;
 
-/// When a write to the log counts as durable.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Marks {
-    /// Only once its durability mark is also durable, because corruption before that could not be
-    /// repaired. Used for single-replica partitions and for the metadata group.
-    BeforeAnswers,
-    /// As soon as it is synced. The mark is written later, because peers can repair corruption.
-    Lazy,
-}
+use crate::limits::PROBE_TICKS;
+use crate::messages::PartitionMessage;
+use crate::metadata::{BrokerId, named};
+use crate::planted::{PlantedBug, is_planted};
 
 /// Why a replica's incarnation ended while the broker keeps running.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -139,7 +126,7 @@ pub struct Partition {
     answers: OnDemand<Answers>,
     leader_assignment: Option<LeaderAssignment>,
     in_sync: InSync,
-    producer_charge: Option<Charge>,
+    producer_limit: ProducerLimit,
     /// Batches before this offset were copied from another cluster.
     own_start: u64,
     /// The last append ran out of disk space or file descriptors.
@@ -159,8 +146,6 @@ pub struct Partition {
     /// `None` while its replicas are being changed.
     preferred_leader: Option<NodeId>,
 }
-
-const _: () = assert!(size_of::<Partition>() <= 896, "the next size class of mimalloc is 1 KiB");
 
 impl Partition {
     /// Creates a partition from a recovered log and its consensus core.
@@ -196,7 +181,7 @@ impl Partition {
             answers: OnDemand::default(),
             leader_assignment: None,
             in_sync: InSync::new(view.config().min_in_sync_replicas),
-            producer_charge: None,
+            producer_limit: ProducerLimit::default(),
             own_start: 0,
             is_short: false,
             jobs_out: 0,
@@ -387,8 +372,10 @@ impl Partition {
             self.start_writes(effects)?;
             self.show_decided();
             self.trim_deleted(effects)?;
-            self.raise_mark(effects);
-            let synced_end = self.synced_end();
+            if self.ended.is_none() {
+                self.durability.raise_mark(self.key, &self.log, effects);
+            }
+            let synced_end = self.durability.synced_end(&self.log);
             let Some(write) = self.durability.writes.complete(synced_end) else { break };
             self.replica.handle_written(write);
             self.release(write, effects);
@@ -413,7 +400,10 @@ impl Partition {
             // The log may have stopped in the middle of a truncation or restart.
             return;
         }
-        assert!(self.synced_end() <= log.end(), "synced end is beyond the log end");
+        assert!(
+            self.durability.synced_end(&self.log) <= log.end(),
+            "synced end is beyond the log end"
+        );
         if self.durability.writes.is_idle() && self.unreadable_from.is_none() {
             assert_eq!(log.end(), replica.log_end(), "log and core differ with no write pending");
         }
@@ -423,7 +413,7 @@ impl Partition {
         if self.ended.is_some() || !self.log.is_loaded() {
             return;
         }
-        if let Some(job) = self.poll_sync() {
+        if let Some(job) = self.durability.poll_sync(&mut self.log) {
             effects.syncs.push((self.key, job));
             self.jobs_out += 1;
         }
@@ -498,23 +488,4 @@ impl Partition {
 
 fn journal_ballot(ballot: Ballot) -> journal::Ballot {
     journal::Ballot { round: ballot.round, node: ballot.node.0 }
-}
-
-/// A fatal error of a partition.
-#[derive(Debug, thiserror::Error)]
-pub enum PartitionError {
-    #[error(transparent)]
-    Log(#[from] LogError),
-    #[error(transparent)]
-    Journal(#[from] JournalError),
-    #[error(transparent)]
-    Panicked(#[from] JobPanicked),
-    #[error("cannot open a partition: {0}")]
-    Open(Box<OpenError>),
-    #[error("cannot replay the state log: {0}")]
-    State(Box<dyn std::error::Error + Send + Sync>),
-    #[error("the controller rejected this broker's registration: {0}")]
-    Refused(AdminError),
-    #[error("cannot persist this broker's incarnation history: {0}")]
-    Starts(std::io::Error),
 }

@@ -10,6 +10,7 @@ use synod_log::key::PartitionKey;
 use synod_log::{LazyLog, Log, LogConfig, LogError, is_resource_exhausted};
 use synod_paxos::{Ballot, Durable, NodeId, RoundStart};
 
+pub use super::error::OpenError;
 use super::{PartitionError, first_batch_base};
 use crate::metadata::named;
 
@@ -30,24 +31,6 @@ pub struct Past {
     /// Offsets that were found unreadable while the broker ran, which opening may not notice.
     pub corrupt: Vec<Range<u64>>,
     pub copies: Copies,
-}
-
-/// Why a partition could not be opened. Other partitions keep running.
-#[derive(Debug, thiserror::Error)]
-pub enum OpenError {
-    #[error(transparent)]
-    Log(#[from] LogError),
-    #[error(transparent)]
-    Io(#[from] std::io::Error),
-    #[error(transparent)]
-    Journal(#[from] JournalError),
-    #[error("its directory is missing, although records up to offset {mark} were acknowledged")]
-    Lost { mark: u64 },
-    #[error(
-        "its log has records of leader epoch {round}, which is newer than the journal; restore the \
-         whole data directory from one backup"
-    )]
-    JournalOutdated { round: u32 },
 }
 
 impl OpenError {

@@ -5,9 +5,12 @@ use std::ops::Range;
 use synod_log::LogError;
 use synod_paxos::{Ballot, Entries, Message, NodeId, Output, Role, WriteId};
 
-use super::cold_reads::{Read, Reader};
+use super::cold_reads::{Read, ReadJob, Reader};
 use super::writes::{Cut, Write};
-use super::{Effects, EndReason, Outgoing, Partition, PersistedPromise, journal_ballot, payload};
+use super::{
+    Effects, EndReason, Outgoing, Partition, PartitionError, PersistedPromise, journal_ballot,
+    payload,
+};
 use crate::limits::{HELD_MESSAGES, PRODUCERS_SIZE};
 use crate::messages::PartitionMessage;
 use crate::metadata::{BrokerId, named};
@@ -206,5 +209,52 @@ impl Partition {
     pub fn handle_unreadable(&mut self, offsets: Range<u64>) {
         self.corrupt.push(offsets);
         self.end(EndReason::Corrupt);
+    }
+
+    /// Whether `size` bytes of batches can be read now. If not, [`Partition::retry_reads`] follows.
+    pub(super) fn prepare_read(&mut self, from: u64, size: u64, effects: &mut Effects) -> bool {
+        if self.log.is_lent() {
+            return false;
+        }
+        let is_catch_up = size > 0 && self.is_ready();
+        let (log, cold) = (self.view.log(), &mut self.transit.cold_reads);
+        let (from, size) = (from.max(log.start()), usize::try_from(size).unwrap_or(usize::MAX));
+        if cold.loaded.is_some_and(|it| it.0 == from && it.1 >= size) || log.is_resident(from, size)
+        {
+            return true;
+        }
+        if cold.loading.is_none() {
+            cold.loading = Some((from, size));
+            effects.reads.push((self.key, ReadJob { log: log.clone(), from, size, is_catch_up }));
+        }
+        false
+    }
+
+    /// A [`ReadJob`] has ended.
+    ///
+    /// # Errors
+    /// The log failed permanently.
+    pub fn handle_read_done(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
+        let cold = &mut self.transit.cold_reads;
+        cold.loaded = cold.loading.take();
+        let result = self.retry_reads(effects);
+        self.transit.cold_reads.loaded = None;
+        result
+    }
+
+    pub(super) fn retry_reads(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
+        // Step first: a deferred read may depend on appends that were also deferred.
+        self.step(effects)?;
+        for (to, message) in std::mem::take(&mut self.transit.cold_reads.messages) {
+            if self.ended.is_none() {
+                self.send(to, message, effects);
+            }
+        }
+        for read in std::mem::take(&mut self.transit.cold_reads.reads) {
+            if self.ended.is_none() {
+                self.answer_read(read, effects);
+            }
+        }
+        self.step(effects)
     }
 }

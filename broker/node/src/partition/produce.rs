@@ -1,6 +1,7 @@
 //! The produce path: appends producers' batches, and acknowledges them once `acks` is satisfied.
 
 use std::iter;
+use std::sync::Arc;
 
 use smallvec::SmallVec;
 use synod_log::LogError;
@@ -8,14 +9,17 @@ use synod_log::batch::Batch;
 use synod_log::producers::{ProducerBatch, ProducerCheck};
 use synod_paxos::{Ballot, Proposal, ProposeError, Role};
 
+use super::admission::Admission;
 use super::answers::Waiting;
 use super::append::{Stored, Verdict};
 use super::payload::Written;
+use super::producer_limit::ProducerLimit;
 use super::{
     Acks, AppendError, AppendItem, Appended, Effects, Partition, PartitionError, Produced, payload,
 };
 use crate::kafka_config::TopicConfig;
 use crate::limits::REPLICA_MESSAGE_SIZE;
+use crate::memory::Budget;
 use crate::metadata::named;
 use crate::planted::{PlantedBug, is_planted};
 
@@ -82,7 +86,8 @@ impl Partition {
         let Produced { item, acks, slot } = produced;
         let (header, connection) = (*item.batch.header(), item.connection);
         let config = self.view.config();
-        let outcome = match self.admit(&item, acks, &config) {
+        let verdict = self.check_leads(acks).and_then(|()| self.admission(&config).check(&item));
+        let outcome = match verdict {
             Ok(Verdict::Append) => self.write_item(item, &config, now_ms, written)?,
             Ok(Verdict::Repeated(stored)) => Ok(stored),
             Err(error) => Err(error),
@@ -104,36 +109,8 @@ impl Partition {
         Ok(())
     }
 
-    /// Runs all checks that come before the append.
-    fn admit(
-        &mut self,
-        item: &AppendItem,
-        acks: Acks,
-        config: &TopicConfig,
-    ) -> Result<Verdict, AppendError> {
-        self.check_leads(acks)?;
-        if config.is_deleted
-            && let Some(verdict) = self.judge_deleted(item.batch.header())
-        {
-            return verdict;
-        }
-        if let Some(verdict) = self.judge_mirrored(item, config) {
-            return verdict;
-        }
-        let header = item.batch.header();
-        if !header.is_transactional() {
-            self.check_outside_transaction(header)?;
-        }
-        if let repeated @ Verdict::Repeated(_) = self.check_sequence(item)? {
-            return Ok(repeated);
-        }
-        if !header.is_control() {
-            self.pass_fence(item.claim.as_deref(), config)?;
-        }
-        match header.is_transactional() {
-            true => self.judge(&item.batch, item.verified),
-            false => Ok(Verdict::Append),
-        }
+    fn admission<'a>(&'a self, config: &'a TopicConfig) -> Admission<'a> {
+        Admission { key: self.key, log: &self.log, view: &self.view, config }
     }
 
     fn write_item(
@@ -143,10 +120,10 @@ impl Partition {
         now_ms: i64,
         written: &mut Written,
     ) -> Result<Result<Stored, AppendError>, PartitionError> {
-        if !self.admit_scheduled(item.batch.header(), config) {
+        if !self.admission(config).admit_scheduled(item.batch.header()) {
             return Ok(Err(AppendError::TooManySchedules));
         }
-        if !self.admit_producer(item.batch.header()) {
+        if !self.producer_limit.admit(self.key, &self.log, item.batch.header()) {
             return Ok(Err(AppendError::TooManyProducers));
         }
         let (mut batch, log_append_time) = (item.batch, item.log_append_time.then_some(now_ms));
@@ -341,6 +318,28 @@ impl Partition {
     pub(super) fn give_up_waiting(&mut self) {
         self.answer_clients();
         self.answers.give_up(self.replica.decided_end());
+    }
+
+    /// Sets the offset before which producer ids are those of a mirror's source.
+    pub fn set_own_start(&mut self, offset: u64) {
+        if std::mem::replace(&mut self.own_start, offset) != offset {
+            self.forget_mirrored_producers();
+        }
+    }
+
+    /// Drops the source cluster's producer states, so that batches of a local producer with the
+    /// same id are not mistaken for retries. Replaying the log restores those states, so each new
+    /// leader does this too.
+    pub(super) fn forget_mirrored_producers(&mut self) {
+        if self.own_start > 0 && !is_planted(PlantedBug::MirroredProducersKept) {
+            self.log.forget_producers_before(self.own_start);
+        }
+    }
+
+    /// Counts this replica's producers against a budget from now on.
+    pub fn limit_producers(&mut self, budget: &Arc<Budget>) {
+        self.producer_limit = ProducerLimit::new(budget);
+        self.producer_limit.update(&self.log);
     }
 }
 

@@ -3,37 +3,40 @@
 
 use std::sync::Arc;
 
+use synod_log::LazyLog;
 use synod_log::batch::BatchHeader;
+use synod_log::key::PartitionKey;
 
-use super::Partition;
 use crate::memory::{Budget, Charge};
 use crate::metadata::named;
 
 /// Memory of one producer with five remembered batches, its share of the hash table included.
 const PRODUCER_SIZE: u64 = 400;
 
-impl Partition {
-    /// Counts this replica's producers against a budget from now on.
-    pub fn limit_producers(&mut self, budget: &Arc<Budget>) {
-        self.producer_charge = Some(Charge::new(budget));
-        self.charge_producers();
+/// One replica's share of the budget for producer state. The default is unlimited.
+#[derive(Debug, Default)]
+pub(super) struct ProducerLimit(Option<Charge>);
+
+impl ProducerLimit {
+    pub(super) fn new(budget: &Arc<Budget>) -> ProducerLimit {
+        ProducerLimit(Some(Charge::new(budget)))
     }
 
     /// Updates the charge: followers gain producers, too, and all replicas expire them.
-    pub(super) fn charge_producers(&self) {
-        if let Some(charge) = self.producer_charge.as_ref().filter(|_| self.log.is_loaded()) {
-            charge.set(self.log.producers().len() as u64 * PRODUCER_SIZE);
+    pub(super) fn update(&self, log: &LazyLog) {
+        if let Some(charge) = self.0.as_ref().filter(|_| log.is_loaded()) {
+            charge.set(log.producers().len() as u64 * PRODUCER_SIZE);
         }
     }
 
     /// Whether there is memory for a batch's producer. Markers always pass.
-    pub(super) fn admit_producer(&self, header: &BatchHeader) -> bool {
-        let producers = self.log.producers();
+    pub(super) fn admit(&self, key: PartitionKey, log: &LazyLog, header: &BatchHeader) -> bool {
+        let producers = log.producers();
         let is_new = header.producer_id().is_some_and(|id| producers.state(id).is_none());
-        let charge = self.producer_charge.as_ref().filter(|_| is_new && !header.is_control());
+        let charge = self.0.as_ref().filter(|_| is_new && !header.is_control());
         let Some(charge) = charge else { return true };
-        self.charge_producers();
-        let fits = charge.budget().admits(named(self.key), charge.size(), PRODUCER_SIZE);
+        self.update(log);
+        let fits = charge.budget().admits(named(key), charge.size(), PRODUCER_SIZE);
         if fits {
             charge.set(charge.size() + PRODUCER_SIZE);
         }

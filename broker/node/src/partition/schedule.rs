@@ -3,15 +3,8 @@
 use std::sync::Arc;
 
 use serde::Serialize;
-use synod_log::batch::BatchHeader;
 
-use super::Partition;
-use crate::kafka_config::TopicConfig;
 use crate::memory::Charge;
-use crate::metadata::named;
-
-/// Minimum memory that a pending record uses, in bytes.
-const RECORD_SIZE: u64 = 8;
 
 #[derive(Debug)]
 pub struct Schedule {
@@ -33,15 +26,4 @@ pub struct ScheduleStatus {
     pub delivered: u64,
     /// Why due records are not delivered.
     pub blocked: Option<String>,
-}
-
-impl Partition {
-    /// Whether there is memory to schedule a batch's records. Markers always pass.
-    pub(super) fn admit_scheduled(&self, header: &BatchHeader, config: &TopicConfig) -> bool {
-        let growth = u64::from(header.record_count().unsigned_abs()) * RECORD_SIZE;
-        let admits = |Schedule { charge, .. }: &Schedule| {
-            header.is_control() || charge.budget().admits(named(self.key), charge.size(), growth)
-        };
-        config.schedule_target.is_none() || self.view.schedule().as_deref().is_none_or(admits)
-    }
 }

@@ -5,12 +5,13 @@ use synod_log::producers::{
     ProducerBatch, ProducerCheck, RememberedBatch, is_scheduler, lies_behind,
 };
 
+use super::admission::Admission;
 use super::append::{Stored, Verdict};
 use super::rejections::Doubt;
-use super::{AppendError, AppendItem, Partition};
+use super::{AppendError, AppendItem};
 use crate::planted::{PlantedBug, is_planted};
 
-impl Partition {
+impl Admission<'_> {
     pub(super) fn check_sequence(&self, item: &AppendItem) -> Result<Verdict, AppendError> {
         let header = item.batch.header();
         let check = self.log.producers().check(&ProducerBatch::from(header));
@@ -32,7 +33,7 @@ impl Partition {
             })),
             // A replica that copied a compacted log has not seen all of the last five batches.
             ProducerCheck::OldDuplicate if self.view.config().compact => {
-                let is_decided = |it: &RememberedBatch| it.base_offset < self.decided_end();
+                let is_decided = |it: &RememberedBatch| it.base_offset < self.view.high_watermark();
                 match self.newest_batch(header).is_some_and(is_decided) {
                     true => Err(AppendError::DuplicateSequence),
                     false => Err(AppendError::NotReady),

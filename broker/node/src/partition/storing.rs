@@ -1,5 +1,4 @@
-//! Makes a replica's writes durable: write ordering, durability marks, and cuts (truncations and
-//! restarts of the log).
+//! Starts a replica's writes and log changes in order, and handles their results.
 
 use synod_log::LogError;
 use synod_log::batch::Batch;
@@ -7,62 +6,12 @@ use synod_log::jobs::{BackgroundDone, SyncDone, SyncJob};
 use synod_log::journal::{JournalRecord, PersistedPromise};
 use synod_log::key::PartitionKey;
 
-use super::change::{Change, JobResult};
+use super::change::{Change, ChangeDone, ChangeJob, JobResult};
 use super::writes::{Cut, Write};
-use super::{Effects, EndReason, Marks, Partition, PartitionError};
-use crate::metadata::named;
-use crate::planted::{PlantedBug, is_planted};
-
-/// The durability mark: the offset up to which the log is known to be synced, kept in the journal.
-/// Recovery treats data missing below it as corruption, so only a truncation lowers it.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Mark {
-    /// The latest value submitted to the journal.
-    wanted: u64,
-    /// The latest value known to be durable in the journal.
-    durable: u64,
-}
-
-impl Mark {
-    /// A mark that the journal holds.
-    pub(super) fn new(durable: u64) -> Mark {
-        Mark { wanted: durable, durable }
-    }
-
-    pub(super) fn wanted(&self) -> u64 {
-        self.wanted
-    }
-}
-
-/// A truncation or restart that waits for the journal or the WAL.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct WaitingCut {
-    cut: Cut,
-    waits_for: Wait,
-}
-
-/// What a cut waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Wait {
-    /// The lowered durability mark must become durable.
-    Mark,
-    /// The mark must become durable, and then the log's WAL entries must be invalidated.
-    MarkThenInvalidation,
-    Invalidation,
-}
+use super::{Effects, EndReason, Partition, PartitionError};
+use crate::metadata::{BrokerId, named};
 
 impl Partition {
-    /// The log's durable end under this replica's [`Marks`] policy. Batches in the WAL, and all
-    /// before them, count as durable without a mark.
-    pub(super) fn synced_end(&self) -> u64 {
-        match self.durability.marks {
-            Marks::BeforeAnswers => {
-                self.log.durable_end().min(self.durability.mark.durable).max(self.log.wal_end())
-            }
-            Marks::Lazy => self.log.durable_end(),
-        }
-    }
-
     /// Handles the result of a sync.
     ///
     /// # Errors
@@ -74,26 +23,6 @@ impl Partition {
     ) -> Result<(), PartitionError> {
         self.take_result(JobResult::Sync(done))?;
         self.step(effects)
-    }
-
-    /// Raises the durability mark if the segments' synced end has advanced. That happens after a
-    /// sync, and after other operations that sync the segments, such as trimming.
-    pub(super) fn raise_mark(&mut self, effects: &mut Effects) {
-        let durable_end = self.log.segment_synced_end();
-        if durable_end <= self.durability.mark.wanted
-            || self.durability.cut.is_some()
-            || self.ended.is_some()
-            || self.log.is_lent()
-        {
-            return;
-        }
-        self.durability.mark.wanted = durable_end;
-        // No response waits for the mark of batches that the WAL holds.
-        if self.durability.marks == Marks::BeforeAnswers && durable_end > self.log.wal_end() {
-            effects.journal.push(JournalRecord::Mark { key: self.key, durable_end });
-        } else {
-            effects.lazy_marks.push((self.key, durable_end));
-        }
     }
 
     /// Handles a journal record of this partition that has become durable.
@@ -110,7 +39,10 @@ impl Partition {
                 self.durability.promise = Some(*promise);
                 self.durability.writes.promise_durable();
             }
-            JournalRecord::Mark { durable_end, .. } => self.mark_durable(*durable_end, effects),
+            JournalRecord::Mark { durable_end, .. } => {
+                let cut = self.durability.handle_mark(self.key, *durable_end, effects);
+                self.cut_log(cut, effects);
+            }
             JournalRecord::Start { offset, .. } => {
                 self.durability.journaled_start = self.durability.journaled_start.max(*offset);
                 self.replica.handle_deleted(*offset);
@@ -122,40 +54,14 @@ impl Partition {
         self.step(effects)
     }
 
-    fn mark_durable(&mut self, durable_end: u64, effects: &mut Effects) {
-        self.durability.mark.durable = durable_end;
-        if let Some(WaitingCut { waits_for, .. }) = self.durability.cut.as_deref_mut()
-            && durable_end == self.durability.mark.wanted
-        {
-            match waits_for {
-                Wait::Mark => self.end_wait(effects),
-                Wait::MarkThenInvalidation => {
-                    *waits_for = Wait::Invalidation;
-                    effects.invalidations.push(self.key);
-                }
-                Wait::Invalidation => {}
-            }
-        }
-    }
-
     /// Notes that the log's earlier WAL entries will no longer be replayed.
     ///
     /// # Errors
     /// As [`Partition::handle_synced`].
     pub fn handle_invalidated(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
-        self.durability.may_be_in_wal = false;
-        if self.durability.cut.as_ref().is_some_and(|it| it.waits_for == Wait::Invalidation) {
-            self.end_wait(effects);
-        }
+        let cut = self.durability.handle_invalidated();
+        self.cut_log(cut, effects);
         self.step(effects)
-    }
-
-    fn end_wait(&mut self, effects: &mut Effects) {
-        if let Some(waiting) = self.durability.cut.take()
-            && self.ended.is_none()
-        {
-            self.cut_log(waiting.cut, effects);
-        }
     }
 
     /// Handles the result of a background maintenance job.
@@ -189,7 +95,10 @@ impl Partition {
                     Ok(()) => assert_eq!(self.log.end(), end, "core and log agree"),
                     Err(error) => self.end_if_short(error)?,
                 },
-                Write::Cut(cut) => self.begin_cut(cut, effects),
+                Write::Cut(cut) => {
+                    let cut = self.durability.begin_cut(self.key, &self.log, cut, effects);
+                    self.cut_log(cut, effects);
+                }
             }
         }
         Ok(())
@@ -250,54 +159,9 @@ impl Partition {
         effects.journal.push(JournalRecord::Vow { key: self.key, vow: promise });
     }
 
-    /// Starts a cut, after lowering the durability mark if necessary: recovery after a crash would
-    /// treat data missing below the mark as corruption.
-    fn begin_cut(&mut self, cut: Cut, effects: &mut Effects) {
-        if self.durability.may_be_in_wal {
-            return self.begin_cut_with_wal(cut, effects);
-        }
-        match cut {
-            Cut::Truncate { end }
-                if end < self.durability.mark.wanted && !is_planted(PlantedBug::MarkNotLowered) =>
-            {
-                self.set_mark(end, effects);
-                self.durability.cut = Some(Box::new(WaitingCut { cut, waits_for: Wait::Mark }));
-            }
-            // A restart does not lower the mark. Missing offsets below the mark count as faulty
-            // until a truncation, which follows if needed, lowers it.
-            _ => self.cut_log(cut, effects),
-        }
-    }
-
-    /// Starts a cut of a log that may have WAL entries, which the next startup would replay. The
-    /// segments are synced by now. This sets the mark to cover the batches that remain; the WAL
-    /// entries are invalidated after that.
-    fn begin_cut_with_wal(&mut self, cut: Cut, effects: &mut Effects) {
-        let segment_synced_end = self.log.segment_synced_end();
-        let waits_for = match cut {
-            Cut::Truncate { .. } if is_planted(PlantedBug::MarkNotLowered) => {
-                effects.invalidations.push(self.key);
-                Wait::Invalidation
-            }
-            Cut::Truncate { end } => {
-                self.set_mark(end.min(segment_synced_end), effects);
-                Wait::MarkThenInvalidation
-            }
-            Cut::Restart { .. } => {
-                self.set_mark(self.durability.mark.wanted.max(segment_synced_end), effects);
-                Wait::MarkThenInvalidation
-            }
-        };
-        self.durability.cut = Some(Box::new(WaitingCut { cut, waits_for }));
-    }
-
-    pub(super) fn set_mark(&mut self, durable_end: u64, effects: &mut Effects) {
-        effects.lazy_marks.retain(|(key, _)| *key != self.key);
-        effects.journal.push(JournalRecord::Mark { key: self.key, durable_end });
-        self.durability.mark.wanted = durable_end;
-    }
-
-    fn cut_log(&mut self, cut: Cut, effects: &mut Effects) {
+    /// Runs a cut that no longer waits for the journal or the WAL.
+    fn cut_log(&mut self, cut: Option<Cut>, effects: &mut Effects) {
+        let Some(cut) = cut.filter(|_| self.ended.is_none()) else { return };
         let producers = match cut {
             Cut::Truncate { .. } => Default::default(),
             Cut::Restart { at } => self.transit.producer_snapshots.take(at),
@@ -326,19 +190,6 @@ impl Partition {
     /// Sets whether the shared WAL may hold batches of this log.
     pub fn set_may_be_in_wal(&mut self, may_be_in_wal: bool) {
         self.durability.may_be_in_wal = may_be_in_wal;
-    }
-
-    /// The next sync job. It may use the WAL only if the mark is not beyond the segments' synced
-    /// end, because the batches that a startup replays must lie beyond the mark.
-    pub(super) fn poll_sync(&mut self) -> Option<SyncJob> {
-        let job = self.log.poll_sync()?;
-        if self.durability.mark.wanted > self.log.segment_synced_end()
-            || self.durability.cut.is_some()
-        {
-            return Some(job.without_wal());
-        }
-        self.durability.may_be_in_wal |= job.is_wal_eligible();
-        Some(if self.durability.marks == Marks::BeforeAnswers { job.as_sole_copy() } else { job })
     }
 
     /// An additional segment sync that runs concurrently with those in flight.
@@ -383,10 +234,138 @@ impl Partition {
     /// A sync failed.
     pub fn stop(self) -> Result<Option<(PartitionKey, u64)>, LogError> {
         let (key, mark, is_cut) =
-            (self.key, self.durability.mark.wanted, self.durability.cut.is_some());
+            (self.key, self.durability.mark.wanted(), self.durability.cut.is_some());
         let log = self.close();
         // A log that is not loaded has never held a batch.
         let end = if log.is_loaded() { log.into_inner().close()? } else { 0 };
         Ok((end > mark && !is_cut).then_some((key, end)))
+    }
+
+    pub(super) fn begin_change(&mut self, change: Change, effects: &mut Effects) {
+        effects.changes.push((self.key, ChangeJob { loan: self.log.lend(), change }));
+        self.jobs_out += 1;
+    }
+
+    /// Whether a batch can be appended now. If not, retry after [`Partition::handle_changed`].
+    #[inline]
+    pub fn prepare_append(&mut self, batch: Option<&Batch>, effects: &mut Effects) -> bool {
+        if self.log.is_loaded() && self.log.needs_preparation(batch) {
+            self.begin_change(Change::PrepareAppends, effects);
+        }
+        !self.log.is_lent()
+    }
+
+    /// Takes the log back from a finished change job, and resumes the work that waited for it.
+    ///
+    /// # Errors
+    /// The log failed permanently.
+    pub fn handle_changed(
+        &mut self,
+        done: ChangeDone,
+        effects: &mut Effects,
+    ) -> Result<(), PartitionError> {
+        self.jobs_out -= 1;
+        let old_end = self.log.end();
+        self.log.take_back();
+        match done.result {
+            Ok(true) => self.finish_change(done.change, old_end, effects),
+            Ok(false) => {}
+            Err(error) => self.fail_change(&done.change, error)?,
+        }
+        self.forget_mirrored_producers();
+        for result in std::mem::take(&mut self.transit.held_results) {
+            self.take_result(result)?;
+        }
+        self.retry_reads(effects)
+    }
+
+    /// Passes a job's result to the log, or queues it while the log is lent.
+    pub(super) fn take_result(&mut self, result: JobResult) -> Result<(), PartitionError> {
+        if self.log.is_lent() {
+            self.transit.held_results.push(result);
+            return Ok(());
+        }
+        self.jobs_out -= 1;
+        match result {
+            JobResult::Sync(done) => match self.log.handle_synced(done) {
+                Err(error @ LogError::Shortage { .. }) => tracing::warn!(
+                    partition = %named(self.key), %error,
+                    "cannot sync the log: out of disk space or file descriptors; retrying"
+                ),
+                synced => drop(synced?),
+            },
+            JobResult::Background(done) => {
+                self.log.handle_background(done)?;
+                if self.has_new_corruption() && self.has_peers() {
+                    self.end(EndReason::Corrupt);
+                }
+            }
+            JobResult::CompactionEnd => self.log.end_compaction(),
+        }
+        Ok(())
+    }
+
+    fn finish_change(&mut self, change: Change, old_end: u64, effects: &mut Effects) {
+        let partition = named(self.key);
+        if matches!(change, Change::DropUnreadable(_) | Change::Cut { .. })
+            && let Some(end) = self.unreadable_from.take()
+        {
+            tracing::warn!(
+                %partition, end,
+                "truncating unreadable records from the log to replicate them again"
+            );
+        }
+        match change {
+            Change::SyncSegments if self.ended.is_some() => {
+                self.durability.set_mark(
+                    self.key,
+                    self.mark().max(self.log.segment_synced_end()),
+                    effects,
+                );
+            }
+            Change::Cut { .. } => {
+                let now = self.log.start()..self.log.end();
+                tracing::info!(
+                    %partition, old_end, ?now,
+                    "truncated the log to match the leader's"
+                );
+                self.durability.writes.cut_done();
+            }
+            Change::Repair { peer, copies, .. } => {
+                tracing::info!(
+                    %partition, peer = %BrokerId(peer.0), from = copies[0].base_offset(),
+                    "repaired corrupt batches with a peer's copies; reopening the replica"
+                );
+                self.end(EndReason::Corrupt);
+            }
+            _ => {}
+        }
+    }
+
+    fn fail_change(&mut self, change: &Change, error: LogError) -> Result<(), PartitionError> {
+        let is_retried = match change {
+            Change::PrepareAppends | Change::Roll => true,
+            Change::SyncSegments => self.ended.is_some() || !self.durability.writes.has_cut(),
+            Change::DropUnreadable(_) | Change::Cut { .. } | Change::Repair { .. } => false,
+        };
+        match error {
+            LogError::Shortage { .. } if is_retried => {}
+            // The next incarnation treats these offsets as unreadable too.
+            LogError::Corrupt { .. } if self.has_peers() => {
+                self.note_unreadable(error);
+                self.end(EndReason::Corrupt);
+            }
+            // Only a peer with a wrong view of its log requests this. Nothing was truncated.
+            LogError::InsideBatch { .. } if matches!(change, Change::Cut { .. }) => {
+                tracing::error!(
+                    partition = %named(self.key), %error,
+                    "a peer requested a truncation inside a batch; reopening the replica without \
+                     truncating"
+                );
+                self.end(EndReason::Misled);
+            }
+            _ => self.end_if_short(error)?,
+        }
+        Ok(())
     }
 }

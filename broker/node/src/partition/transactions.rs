@@ -2,21 +2,10 @@
 
 use synod_log::batch::{Batch, BatchHeader, Marker};
 
-use super::append::{Stored, Verdict};
-use super::{AppendError, Partition, PartitionView};
+use super::admission::Admission;
+use super::append::{Stored, Verdict, Verified};
+use super::{AppendError, PartitionView};
 use crate::planted::{PlantedBug, is_planted};
-
-/// The coordinator's confirmation that a transaction is open and includes this partition, with the
-/// partition leader's state from just before the request to the coordinator.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Verified {
-    /// The leader's round.
-    pub round: u32,
-    /// The leader's log end offset.
-    pub end: u64,
-    /// The producer has a newer epoch with each transaction, Kafka's `transaction.version` 2.
-    pub has_own_epoch: bool,
-}
 
 impl PartitionView {
     /// Prepares to ask the coordinator about a transactional batch. `None` if that is not needed,
@@ -41,7 +30,7 @@ impl PartitionView {
     }
 }
 
-impl Partition {
+impl Admission<'_> {
     /// Checks a batch for a soft-deleted topic. Returns `None` only for the marker of a transaction
     /// that is open here. Markers for a new topic of the same name also arrive, and are not stored.
     pub(super) fn judge_deleted(

@@ -1,9 +1,11 @@
 use std::io;
 use std::path::Path;
 
+use synod_log::data_dir::ClusterClaim;
 use synod_log::identity::ClusterId;
 use synod_log::journal::{Ballot, JournalQueue, LAZY_DELAY, PersistedPromise};
-use synod_log::{LogConfig, MemoryStorage, data_dir::ClusterClaim, storage::Storage};
+use synod_log::storage::Storage;
+use synod_log::{LogConfig, MemoryStorage};
 use synod_paxos::NodeId;
 
 mod appends;
