@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use synod_wire::Str;
 
+use super::classic::group::Phase;
 use super::coordinator::Coordinator;
 use super::error::GroupError;
-use super::group::Phase;
 use super::modern::{GroupType, ModernGroup};
 use super::partition_state::is_reserved;
 use super::request::{Described, Listed, Reply};

@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use bytes::Bytes;
 use synod_wire::Str;
 
+use super::classic::member::Member;
 use super::config::RECORDS_SIZE;
 use super::counters::GroupCounters;
 use super::error::GroupError;
-use super::member::Member;
 use super::memory::GroupMemory;
 use super::modern::Progress;
 use super::record::{GroupRecord, StoredGroup};

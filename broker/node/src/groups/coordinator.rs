@@ -6,10 +6,10 @@ use std::sync::Arc;
 use synod_wire::{Str, Uuid};
 
 use super::cause::Cause;
+use super::classic::group::{Group, Phase};
 use super::config::STEP_MS;
 use super::context::{Done, GroupContext, Purpose, Stored};
 use super::counters::GroupCounters;
-use super::group::{Group, Phase};
 use super::memory::GroupMemory;
 use super::modern::ModernContext;
 use super::overview::{Overview, Shown};

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use synod_log::key::PartitionKey;
 use synod_wire::{Str, Uuid};
 
+use super::classic::group::Phase;
 use super::coordinator::Coordinator;
 use super::deleted_topics::move_aside;
 use super::error::GroupError;
-use super::group::Phase;
 use super::modern::GroupType;
 use super::record::{CommittedOffset, GroupRecord, TopicPartition};
 use super::request::{CopyOffsets, CopyOutcome, GroupRequest, Reply, SourceOffset};

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use synod_wire::{Str, Uuid};
 
+use super::classic::group::Phase;
 use super::config::{RETENTION_GROUPS, ms};
 use super::coordinator::Coordinator;
-use super::group::Phase;
 use super::partition_state::deletions;
 use super::record::{CommittedOffset, GroupRecord};
 use super::retention::{Age, expire};

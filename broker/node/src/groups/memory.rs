@@ -5,9 +5,9 @@
 
 use synod_wire::Str;
 
+use super::classic::group::Group;
+use super::classic::member::Member;
 use super::error::GroupError;
-use super::group::Group;
-use super::member::Member;
 use super::partition_state::StateRecord;
 use super::record::GroupRecord;
 use super::request::{Join, Protocol};

@@ -6,13 +6,14 @@
 //! the shared state log runtime, and keeps pending requests and heartbeat times in memory only. A
 //! new coordinator replays the log and restarts all sessions, so a failover expires no member.
 //!
-//! That describes classic groups. Consumer groups (KIP-848) and share groups are in `modern`.
+//! That describes `classic` groups. Consumer groups (KIP-848) and share groups are in `modern`.
 //!
 //! This module does no I/O and reads no clock: a [`Host`](crate::host::Host) passes in requests,
 //! ticks and decided records, and appends the proposals to the log.
 
 mod admin;
 mod cause;
+mod classic;
 mod config;
 mod consumer_protocol;
 mod context;
@@ -22,21 +23,16 @@ mod counters;
 mod deleted_topics;
 mod error;
 mod expiry;
-mod group;
-mod join;
-mod member;
 mod memory;
 mod modern;
 mod offsets;
 mod overview;
 pub mod partition_state;
-mod rebalance;
 mod record;
 pub mod request;
 mod retention;
 mod size;
 mod state;
-mod sync;
 #[cfg(test)]
 mod tests;
 mod timers;

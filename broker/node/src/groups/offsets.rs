@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use synod_wire::Str;
 
+use super::classic::group::Phase;
 use super::config::RECORDS_SIZE;
 use super::coordinator::Coordinator;
 use super::deleted_topics::move_aside;
 use super::error::GroupError;
-use super::group::Phase;
 use super::modern::GroupType;
 use super::record::{CommittedOffset, GroupRecord, TopicPartition};
 use super::request::{Claim, Commit, EndTransaction, Fetch, Fetched, Forget, Reply};

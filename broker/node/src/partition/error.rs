@@ -2,7 +2,7 @@
 
 use synod_log::journal::JournalError;
 use synod_log::sync::JobPanicked;
-use synod_log::{Log, LogError};
+use synod_log::LogError;
 
 use crate::metadata::AdminError;
 

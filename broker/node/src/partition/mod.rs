@@ -7,72 +7,50 @@
 //!
 //! Sans-IO except for the log's own files: slow operations (syncs, journal records, messages) are
 //! requested from the shard through [`Effects`], and their results arrive through `handle_*`.
-mod admission;
-mod answers;
-mod append;
-mod change;
-mod cold_reads;
-mod compaction;
-mod deletion;
 mod durability;
 mod effects;
 mod error;
 mod fault;
-pub mod fence;
-mod in_sync;
-mod inputs;
-mod leader_assignment;
 #[cfg(any(test, feature = "simulator"))]
 pub mod lone;
 mod maintenance;
 mod on_demand;
-pub mod open;
-mod outputs;
-mod payload;
 mod produce;
-mod producer_limit;
-mod producer_snapshots;
-mod rejections;
-mod repair;
-mod schedule;
-mod schedule_headers;
-mod sequences;
+mod replication;
 mod status;
-mod storing;
 #[cfg(test)]
 pub(crate) mod tests;
-mod transactions;
-pub mod validate;
 mod view;
 mod waiters;
-mod writes;
 
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
-use answers::Answers;
-pub use answers::{DeleteReply, DeletionError};
-pub use append::{
-    Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, AppendSlot, Appended,
-    MemoryShare, PendingAppend, Produced, Verified,
-};
-pub use change::{ChangeDone, ChangeJob};
-pub use cold_reads::ReadJob;
-pub use durability::Marks;
+pub use durability::change::{ChangeDone, ChangeJob};
+pub use durability::open::{Copies, Past, recover};
 use durability::{Durability, Mark};
+pub use durability::{Marks, open};
 pub use effects::{Effects, Outgoing, Resignation};
 pub use error::{OpenError, PartitionError};
 pub use fault::{ReplicaFault, ReplicaFaults};
-use in_sync::InSync;
-use leader_assignment::LeaderAssignment;
 pub use maintenance::{first_batch_base, log_config, replica_config};
 use on_demand::OnDemand;
-pub use open::{Copies, Past, recover};
-use payload::InTransit;
-use producer_limit::ProducerLimit;
-pub use schedule::{Schedule, ScheduleStatus};
-pub(crate) use schedule_headers::ScheduleHeaders;
+use produce::answers::Answers;
+pub use produce::answers::{DeleteReply, DeletionError};
+pub use produce::append::{
+    Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, AppendSlot, Appended,
+    MemoryShare, PendingAppend, Produced, Verified,
+};
+use produce::producer_limit::ProducerLimit;
+pub use produce::schedule::{Schedule, ScheduleStatus};
+pub(crate) use produce::schedule_headers::ScheduleHeaders;
+pub use produce::{fence, validate};
+pub use replication::cold_reads::ReadJob;
+use replication::in_sync::InSync;
+use replication::leader_assignment::LeaderAssignment;
+use replication::payload;
+use replication::payload::InTransit;
 pub use status::ReplicaStatus;
 use synod_log::journal::{self, PartitionDurable, PersistedPromise};
 use synod_log::key::PartitionKey;

@@ -38,7 +38,7 @@ pub struct ReplicaStatus {
 
 /// How far a replica's log is compacted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub(super) struct CompactionStatus {
+pub(crate) struct CompactionStatus {
     /// Before this offset only the last record of each key is left.
     pub(super) end: u64,
     /// Start time of the last completed pass, in Unix milliseconds.

@@ -11,9 +11,9 @@ use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 
 use super::AppendError;
-use super::fence::Fence;
-use super::rejections::Rejections;
-use super::schedule::Schedule;
+use super::produce::fence::Fence;
+use super::produce::rejections::Rejections;
+use super::produce::schedule::Schedule;
 use super::waiters::Waiters;
 use crate::kafka_config::{SharedConfig, TopicConfig};
 use crate::metadata::TopicId;
