@@ -8,6 +8,11 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
+use synod_node::config::Config;
+use synod_node::directory::Directory;
+use synod_node::kafka_config::ConfigView;
+use synod_node::metadata::MetadataImage;
+use synod_node::text::shown;
 use synod_wire::{ApiKey, RequestHeader, Str};
 use tokio::time::Instant;
 
@@ -19,11 +24,6 @@ use crate::limits::CARRY_OUT_TIMEOUT;
 use crate::net::plain;
 use crate::open_connections::Client;
 use crate::security::Listener;
-use synod_node::config::Config;
-use synod_node::directory::Directory;
-use synod_node::kafka_config::ConfigView;
-use synod_node::metadata::MetadataImage;
-use synod_node::text::shown;
 
 /// What stands before a user's name in a principal.
 const USER: &str = "User:";
@@ -50,7 +50,6 @@ struct Connection {
     grants: Mutex<rights::Grants>,
     had_unhosted_batch: AtomicBool,
     misdirected_until: Mutex<Option<Instant>>,
-    produced_shard: Mutex<Option<usize>>,
 }
 
 impl Context {
@@ -70,7 +69,6 @@ impl Context {
             grants: Mutex::default(),
             had_unhosted_batch: AtomicBool::default(),
             misdirected_until: Mutex::default(),
-            produced_shard: Mutex::default(),
         });
         Context { connection, api: ApiKey(-1), rights: &[], metered_as: None }
     }
@@ -133,11 +131,6 @@ impl Context {
     /// Until when this client is known to have outdated leaders.
     pub(crate) fn misdirected_until(&self) -> MutexGuard<'_, Option<Instant>> {
         self.connection.misdirected_until.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// The shard of the last produce request, if that had small batches for only one.
-    pub(crate) fn produced_shard(&self) -> MutexGuard<'_, Option<usize>> {
-        self.connection.produced_shard.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Ends this client's connection.

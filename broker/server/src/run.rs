@@ -31,28 +31,9 @@ mod watchdog;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use futures_util::future::{BoxFuture, Fuse, FutureExt, OptionFuture, join_all};
-use synod_log::data_dir::DataDirError;
-use synod_log::key::PartitionKey;
-use synod_node::metadata::record::Endpoint;
-use synod_paxos::NodeId;
-use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::{mpsc, watch};
-
-use crate::broker::{Broker, BrokerParts};
-use crate::clients::{ConnectionSlots, ConnectionThreads, ThreadUsage, accept_loop};
-use crate::handles::controller::ControllerHandle;
-use crate::handles::image::ImagePublisher;
-use crate::handles::shard::ShardHandle;
-use crate::http::{Health, HttpServer, MakeConsole, Readiness};
-use crate::limits::{
-    BLOCKING_THREADS, CONTROLLER_INBOX, SHARD_INBOX, START_TIMEOUT, STOP_TIMEOUT, WAITING_WARNING,
-};
-use crate::node_identity::sole_membership;
-use crate::peers::{ControlLinks, Inbound, Peers, Received};
-use crate::task::spawn;
 use entry::Entry;
 pub use error::ServeError;
+use futures_util::future::{BoxFuture, Fuse, FutureExt, OptionFuture, join_all};
 use kv_port::KvPort;
 use lags::{LagMonitor, Lags};
 use listeners::{Bound, endpoints};
@@ -64,14 +45,33 @@ pub use recovery::Recovery;
 pub use repair::{Repair, RepairPlan};
 use shard::{ControlParts, ControlQueues, EventLoopParts, ShardThread};
 use storage::Storage;
+use synod_log::data_dir::DataDirError;
+use synod_log::key::PartitionKey;
 use synod_node::config::Config;
 use synod_node::controller::ControllerContext;
 use synod_node::controller::request::RegisterBroker;
 use synod_node::kafka_config::StaticConfigs;
 use synod_node::messages::Incarnation;
+use synod_node::metadata::record::Endpoint;
 use synod_node::metadata::{IncarnationId, LEVEL, MetadataImage, TopicImage};
 use synod_node::metadata_quorum::{GroupParts, KeepMembership, MetadataConfig, Publish};
 use synod_node::shard::shard_of;
+use synod_paxos::NodeId;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::{mpsc, watch};
+
+use crate::broker::{Broker, BrokerParts};
+use crate::clients::{ConnectionSlots, accept_loop};
+use crate::handles::controller::ControllerHandle;
+use crate::handles::image::ImagePublisher;
+use crate::handles::shard::ShardHandle;
+use crate::http::{Health, HttpServer, MakeConsole, Readiness};
+use crate::limits::{
+    BLOCKING_THREADS, CONTROLLER_INBOX, SHARD_INBOX, START_TIMEOUT, STOP_TIMEOUT, WAITING_WARNING,
+};
+use crate::node_identity::sole_membership;
+use crate::peers::{ControlLinks, Inbound, Peers, Received};
+use crate::task::spawn;
 
 /// The line of Kafka's log that Testcontainers waits for.
 const KAFKA_READY: &str = "Transitioning from RECOVERY to RUNNING\n";
@@ -259,7 +259,6 @@ fn serve_peers(
 struct Server {
     broker: Arc<Broker>,
     shards: Vec<ShardThread>,
-    usage: Arc<[ThreadUsage]>,
     storage: Storage,
     http: HttpServer,
     health: Health,
@@ -308,39 +307,32 @@ impl Server {
         let queues = ControlQueues::new(requests, incoming, links.clone(), presences);
         let mut control_parts = Some(ControlParts { group, config: metadata, queues });
         let mut shards = Vec::with_capacity(config.shards);
-        let usage: Arc<[_]> = (0..config.shards).map(|_| ThreadUsage::default()).collect();
         for (index, (inbox, carried_out)) in inboxes.into_iter().zip(carried_out).enumerate() {
             let is_of_shard = |key: &mut PartitionKey| shard_of(*key, config.shards) == index;
             let leftovers: Vec<_> = leftovers.extract_if(.., is_of_shard).collect();
             let (broker, image, storage) = (broker.clone(), image.clone(), storage.clone());
             let (control, peers) = (control_parts.take(), peers.clone());
-            let shard = ShardThread::start(
-                index,
-                broker.clone(),
-                storage.clone(),
-                usage.clone(),
-                move || {
-                    let (links, contacts) = (peers.shard_links(index), peers.contacts());
-                    EventLoopParts {
-                        index,
-                        broker,
-                        storage,
-                        leftovers,
-                        inbox,
-                        image,
-                        carried_out,
-                        links,
-                        contacts,
-                        control,
-                    }
-                },
-            );
+            let shard = ShardThread::start(index, broker.clone(), storage.clone(), move || {
+                let (links, contacts) = (peers.shard_links(index), peers.contacts());
+                EventLoopParts {
+                    index,
+                    broker,
+                    storage,
+                    leftovers,
+                    inbox,
+                    image,
+                    carried_out,
+                    links,
+                    contacts,
+                    control,
+                }
+            });
             shards.push(shard.map_err(ServeError::Thread)?);
         }
         let lags = serve_peers(&broker, &peers, &shards, control, links);
         metrics.set_source(Arc::new(Observer::new(broker.clone(), lags)));
         let peer_address = listeners.peer_address;
-        Ok(Server { broker, shards, usage, storage, http, health, peers, peer_address })
+        Ok(Server { broker, shards, storage, http, health, peers, peer_address })
     }
 
     /// Waits until this incarnation is registered and all its partitions are in service.
@@ -404,11 +396,10 @@ impl Server {
         let slots = ConnectionSlots::new(total, from_address);
         slots.set_address_limits(self.broker.address_limits());
         spawn(follow_limits(self.broker.clone(), slots.clone()));
-        let queues = self.shards.iter().map(ShardThread::connections).collect();
-        let threads = ConnectionThreads { queues, usage: self.usage.clone() };
+        let shards: Vec<_> = self.shards.iter().map(ShardThread::connections).collect();
         for bound in kafka {
             let (listener, broker) = (bound.listener.clone(), self.broker.clone());
-            spawn(accept_loop(bound.socket()?, listener, slots.clone(), threads.clone(), broker));
+            spawn(accept_loop(bound.socket()?, listener, slots.clone(), shards.clone(), broker));
         }
         Ok(slots)
     }

@@ -9,8 +9,6 @@ mod fetch_sessions;
 mod kill;
 mod load;
 mod metadata_log;
-#[cfg(debug_assertions)]
-mod moves;
 mod permissions;
 mod refusals;
 mod restart;

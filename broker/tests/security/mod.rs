@@ -7,8 +7,6 @@ mod cli;
 mod client_certificates;
 mod logins;
 mod manual;
-#[cfg(debug_assertions)]
-mod moves;
 mod peers;
 mod permissions;
 mod ports;

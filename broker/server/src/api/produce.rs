@@ -8,9 +8,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use fenced::Claims;
 use futures_util::future::FutureExt;
+use rejected::note_rejection;
 use synod_log::batch::{Batch, BatchHeader};
 use synod_log::producers::is_scheduler;
+use synod_node::kafka_config::TopicConfig;
+use synod_node::metadata::is_internal;
+use synod_node::partition::validate::{Effort, Refusal, parse, validate};
+use synod_node::partition::{
+    Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, PartitionView,
+};
+use synod_node::security::QuotaKey;
+use synod_node::shard::{PARTITIONS_PER_SHARD, ShardRequest};
 use synod_wire::messages::produce::{
     BatchIndexAndErrorMessage, PartitionProduceData, PartitionProduceResponse, ProduceRequest,
     ProduceResponse, TopicProduceResponse,
@@ -19,6 +29,7 @@ use synod_wire::security::Operation::Write;
 use synod_wire::security::ResourceType::{Topic, TransactionalId};
 use synod_wire::{ApiKey, ErrorCode, Message, Reader, Str};
 use tokio::sync::oneshot;
+use transactional::{check_transactions, is_plain};
 
 use super::current_leaders::CurrentLeaders;
 use super::lookup::Lookup;
@@ -28,19 +39,7 @@ use crate::clock;
 use crate::context::Rights;
 use crate::fetch_sessions::TopicKey;
 use crate::handles::response::answer;
-use crate::limits::WAL_APPEND_MAX_SIZE;
 use crate::memory::request_budget::BudgetShare;
-use fenced::Claims;
-use rejected::note_rejection;
-use synod_node::kafka_config::TopicConfig;
-use synod_node::metadata::is_internal;
-use synod_node::partition::validate::{Effort, Refusal, parse, validate};
-use synod_node::partition::{
-    Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, PartitionView,
-};
-use synod_node::security::QuotaKey;
-use synod_node::shard::{PARTITIONS_PER_SHARD, ShardRequest};
-use transactional::{check_transactions, is_plain};
 
 pub(super) const KEY: i16 = ProduceRequest::KEY.0;
 
@@ -115,7 +114,6 @@ pub(super) async fn start(
     let id = transactional_id.as_ref();
     check_transactions(&call, id, &mut dispatches, &mut response).await;
     dispatches.retain(|_, dispatch| !dispatch.items.is_empty());
-    *call.context.produced_shard() = only_shard(&dispatches);
     let Some(acks) = acks else {
         return Ok(std::future::ready(call.answer::<ProduceRequest>(response)).boxed_local());
     };
@@ -158,14 +156,6 @@ pub(super) async fn start(
         call.answer::<ProduceRequest>(response)
     }
     .boxed_local())
-}
-
-/// The shard that gets all batches, if they are small. Large batches benefit from having the
-/// connection and the shard on separate threads.
-fn only_shard(dispatches: &BTreeMap<usize, Dispatch>) -> Option<usize> {
-    let (shard, dispatch) = dispatches.first_key_value().filter(|_| dispatches.len() == 1)?;
-    let is_small = |item: &AppendItem| item.batch.size() <= WAL_APPEND_MAX_SIZE as usize;
-    dispatch.items.iter().all(is_small).then_some(*shard)
 }
 
 /// Validates every batch. Returns the response with the errors filled in, and the valid batches

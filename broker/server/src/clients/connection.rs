@@ -3,7 +3,7 @@
 use std::io;
 use std::pin::pin;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures_util::future::{FutureExt, LocalBoxFuture};
 use futures_util::stream::{FuturesOrdered, StreamExt};
 use synod_wire::{ApiKey, LENGTH_SIZE};
@@ -12,29 +12,16 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::error::ConnectionError;
 use super::login::{Login, Session, note_login};
 use super::order::RequestOrder;
-use super::placement::Placement;
 use crate::api::{self, Answer, ApiError};
 use crate::context::Context;
 use crate::limits::{LOGIN_FRAME_SIZE, PIPELINE_DEPTH, WRITE_BATCH_SIZE};
 use crate::net::{
-    Detached, Dismissed, FrameError, FrameReader, InboundFrame, Segments, SharedSocket, Stream,
-    WriteHalf,
+    Dismissed, FrameError, FrameReader, InboundFrame, Segments, SharedSocket, Stream, WriteHalf,
 };
 use crate::security::{Failure, Listener};
 
 /// Pending responses, in the order in which they must be sent.
 type Pipeline = FuturesOrdered<LocalBoxFuture<'static, Result<Answer, ApiError>>>;
-
-/// A connection that is moving to another thread. It has no request in flight.
-#[derive(Debug)]
-pub(super) struct Moving {
-    pub(super) to: usize,
-    stream: Detached,
-    /// Bytes read past the end of the last request.
-    unparsed: BytesMut,
-    session: Option<Session>,
-    placement: Placement,
-}
 
 pub(super) struct Connection<'a> {
     context: &'a Context,
@@ -46,11 +33,6 @@ pub(super) struct Connection<'a> {
     /// The next request, while it waits for earlier ones. Nothing is read meanwhile.
     held: Option<InboundFrame>,
     session: Option<Session>,
-    placement: Placement,
-    /// How many of the latest requests were produce requests.
-    produce_count: usize,
-    /// The shard to move to, once all responses are sent. Nothing is read meanwhile.
-    destination: Option<usize>,
 }
 
 impl<'a> Connection<'a> {
@@ -59,7 +41,6 @@ impl<'a> Connection<'a> {
         socket: SharedSocket,
         context: &'a Context,
         listener: &'a Listener,
-        placement: Placement,
     ) -> Result<Connection<'a>, ConnectionError> {
         const TLS: &str = "TLS";
         let stream =
@@ -68,7 +49,7 @@ impl<'a> Connection<'a> {
                 _ => error.into(),
             })?;
         let (protocol, user) = (listener.config.protocol, listener.user_of(stream.certificate()));
-        let mut connection = Connection::new(stream, context, listener, placement);
+        let mut connection = Connection::new(stream, context, listener);
         connection.reader.set_frame_limit(LOGIN_FRAME_SIZE);
         if protocol.has_sasl() {
             connection.session = connection.login().begin().await?;
@@ -82,12 +63,7 @@ impl<'a> Connection<'a> {
         Ok(connection)
     }
 
-    fn new(
-        stream: Stream,
-        context: &'a Context,
-        listener: &'a Listener,
-        placement: Placement,
-    ) -> Connection<'a> {
+    fn new(stream: Stream, context: &'a Context, listener: &'a Listener) -> Connection<'a> {
         let (read, writer) = stream.into_split();
         let (limits, budget) = (&context.config().limits, context.broker().budget().clone());
         Connection {
@@ -99,29 +75,7 @@ impl<'a> Connection<'a> {
             order: RequestOrder::default(),
             held: None,
             session: None,
-            placement,
-            produce_count: 0,
-            destination: None,
         }
-    }
-
-    pub(super) fn detach(self, to: usize) -> io::Result<Box<Moving>> {
-        let Connection { context, reader, writer, session, placement, .. } = self;
-        context.broker().metrics().connections.moved.add(1);
-        let (read, unparsed) = reader.into_parts();
-        let stream = Stream::reunite(read, writer).detach()?;
-        Ok(Box::new(Moving { to, stream, unparsed, session, placement }))
-    }
-
-    pub(super) fn attach(
-        moving: Box<Moving>,
-        context: &'a Context,
-        listener: &'a Listener,
-    ) -> io::Result<Connection<'a>> {
-        let Moving { stream, unparsed, session, placement, .. } = *moving;
-        let mut connection = Connection::new(stream.attach()?, context, listener, placement);
-        connection.reader.resume(unparsed);
-        Ok(Connection { session, ..connection })
     }
 
     fn login(&mut self) -> Login<'_> {
@@ -142,23 +96,18 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
-    /// Serves requests until the connection ends, or is ready to move to the returned shard.
-    pub(super) async fn run(&mut self) -> Result<Option<usize>, ConnectionError> {
+    /// Serves requests until the connection ends.
+    pub(super) async fn run(&mut self) -> Result<(), ConnectionError> {
         let mut stopping = self.context.broker().stopping();
         let mut stopped = pin!(stopping.wait_for(|stopping| *stopping).map(drop));
         // Set once reading has stopped. Earlier requests still get their responses.
         let mut end = None;
         while end.is_none() || !self.pipeline.is_empty() {
-            if self.destination.is_some() && self.pipeline.is_empty() {
-                return Ok(self.destination);
-            }
             // Finish reading a request that holds memory budget, even if the client is throttled.
             let muted = self.context.muted_until().filter(|_| !self.reader.holds_budget());
             let unmuted = async { sleep_until(muted.unwrap_or_else(Instant::now)).await };
-            let has_capacity = self.pipeline.len() < PIPELINE_DEPTH
-                && muted.is_none()
-                && self.held.is_none()
-                && self.destination.is_none();
+            let has_capacity =
+                self.pipeline.len() < PIPELINE_DEPTH && muted.is_none() && self.held.is_none();
             tokio::select! {
                 biased;
                 Some(answer) = self.pipeline.next(), if !self.pipeline.is_empty() => {
@@ -177,7 +126,7 @@ impl<'a> Connection<'a> {
                 frame = self.reader.next(), if end.is_none() && has_capacity => match frame {
                     Ok(Some(frame)) => end = self.start(frame).await.err().map(Err),
                     // The client closed the connection, so drop the pending responses.
-                    Ok(None) => return Ok(None),
+                    Ok(None) => return Ok(()),
                     Err(error @ (FrameError::TooLarge { .. } | FrameError::OtherProtocol(_))) => {
                         end = Some(Err(error.into()));
                     }
@@ -186,7 +135,7 @@ impl<'a> Connection<'a> {
                 () = &mut stopped, if end.is_none() => end = Some(Ok(())),
             }
         }
-        end.unwrap_or(Ok(())).map(|()| None)
+        end.unwrap_or(Ok(()))
     }
 
     /// Starts to handle a request and adds its response to the end of the pipeline.
@@ -204,16 +153,9 @@ impl<'a> Connection<'a> {
             drop(frame.share);
             return Box::pin(self.renew(frame.body)).await;
         }
-        let size = frame.body.len();
         // Boxed, or its 2.5 KB would be part of each idle connection.
         let answer = Box::pin(api::start(self.context, frame)).await?;
         self.pipeline.push_back(answer.inspect(|_| drop(running)).boxed_local());
-        self.produce_count = if api == ApiKey::PRODUCE { self.produce_count + 1 } else { 0 };
-        // A move must not wait for a long poll, which may itself wait for a later request.
-        if self.produce_count >= self.pipeline.len() {
-            let shard = *self.context.produced_shard();
-            self.destination = self.placement.handle_produce(shard, size, Instant::now().into());
-        }
         Ok(())
     }
 

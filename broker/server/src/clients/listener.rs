@@ -11,8 +11,8 @@ use rustix::io::Errno;
 use rustix::net::{Shutdown, bind, listen, shutdown};
 use synod_log::descriptors::may_keep_connection;
 use tokio::net::TcpListener;
+use tokio::sync::mpsc;
 
-use super::serving::{ConnectionThreads, Incoming};
 use crate::broker::Broker;
 use crate::context::Context;
 use crate::net::{SharedSocket, plain};
@@ -27,9 +27,6 @@ pub(crate) struct Accepted {
     pub(crate) registration: Registration,
     pub(crate) listener: Arc<Listener>,
     pub(crate) slot: ConnectionSlot,
-    pub(crate) threads: ConnectionThreads,
-    /// The index of that shard.
-    pub(crate) home: usize,
 }
 
 /// Enforces the connection limits, in total and per IP address.
@@ -107,7 +104,7 @@ pub(crate) async fn accept_loop(
     mut port: TcpListener,
     listener: Arc<Listener>,
     slots: ConnectionSlots,
-    threads: ConnectionThreads,
+    shards: Vec<mpsc::Sender<Accepted>>,
     broker: Arc<Broker>,
 ) {
     let (metrics, mut stopping) = (broker.metrics(), broker.stopping());
@@ -140,14 +137,13 @@ pub(crate) async fn accept_loop(
                 let (Ok(local), Ok(socket)) = (socket.local_addr(), prepare(socket)) else {
                     continue;
                 };
-                let (home, listener) = (turn % threads.queues.len(), listener.clone());
+                let (queue, listener) = (&shards[turn % shards.len()], listener.clone());
                 let context = Context::new(broker.clone(), Some(listener.clone()), local, peer);
                 let registration =
                     broker.open_connections().register(context.entry().clone(), socket.clone());
-                let (queue, threads) = (&threads.queues[home], threads.clone());
-                let new = Accepted { socket, context, registration, listener, slot, threads, home };
+                let new = Accepted { socket, context, registration, listener, slot };
                 tokio::select! {
-                    sent = queue.send(Incoming::Accepted(new)) => if sent.is_err() { return },
+                    sent = queue.send(new) => if sent.is_err() { return },
                     _ = fenced.wait_for(|fenced| *fenced) => {}
                 }
             }

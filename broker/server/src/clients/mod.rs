@@ -5,9 +5,7 @@ mod error;
 mod listener;
 mod login;
 pub(crate) mod order;
-mod placement;
 mod serving;
 
-pub(crate) use listener::{ConnectionSlots, accept_loop};
-pub(crate) use placement::ThreadUsage;
-pub(crate) use serving::{ConnectionThreads, Incoming, serve};
+pub(crate) use listener::{Accepted, ConnectionSlots, accept_loop};
+pub(crate) use serving::serve;

@@ -4,6 +4,9 @@
 //! its dashboards and alerts keep working. `process_…` are the standard names of Prometheus
 //! clients.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use super::budgets::budgets;
 use super::encode::{CONTENT_TYPE, Encoder, Kind, label};
 use super::groups::groups;
@@ -14,8 +17,6 @@ use super::schedules::schedules;
 use super::selection::{Omitted, select};
 use super::source::{LogSnapshot, PartitionSnapshot, Snapshot};
 use super::{Metrics, TopicMetrics, device};
-use std::collections::BTreeMap;
-use std::sync::Arc;
 
 impl Metrics {
     /// Content type of [`Metrics::exposition`].
@@ -103,7 +104,7 @@ impl Metrics {
         out.single(
             "synod_connection_moves_total",
             Kind::Counter,
-            "Moves of producers' connections to the thread of their partitions' shard, and back.",
+            "Deprecated: always 0, because connections stay on one thread.",
             ours.moved.value(),
         );
         out.family(

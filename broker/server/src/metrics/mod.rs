@@ -21,18 +21,18 @@ mod selection;
 mod source;
 mod values;
 
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
 pub use budgets::BudgetSnapshot;
 pub use device::DiskSpace;
 pub use groups::{GroupOffsetSnapshot, GroupSnapshot, GroupsSnapshot, RebalanceSnapshot};
 pub use peer_links::LinkMetrics;
+use peer_links::Links;
 pub use queues::QueueSnapshot;
 pub use source::{BrokerSnapshot, LogSnapshot, PartitionSnapshot, Snapshot, Source};
 pub use synod_node::topic_metrics::{Counter, TopicMetrics, TopicsMetrics};
 pub use values::{Gauge, Histogram};
-
-use peer_links::Links;
-use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 /// API keys that have a row of their own; Kafka's highest is 92.
 const API_KEYS: usize = 128;
@@ -77,7 +77,7 @@ pub struct ConnectionMetrics {
     pub open: Gauge,
     /// Connections accepted since the start.
     pub accepted: Counter,
-    /// Moves of connections between the threads of shards.
+    /// Deprecated: always 0.
     pub moved: Counter,
     /// Connections closed at once because a limit was reached.
     pub refused: Counter,

@@ -125,17 +125,6 @@ impl FrameReader {
         }
     }
 
-    /// Returns the socket and the bytes read past the last request.
-    pub(crate) fn into_parts(self) -> (ReadHalf, BytesMut) {
-        (self.socket, self.buffer)
-    }
-
-    /// Gives a new reader the buffered bytes of [an earlier one](FrameReader::into_parts).
-    pub(crate) fn resume(&mut self, buffer: BytesMut) {
-        (self.within_frame, self.buffer) = (!buffer.is_empty(), buffer);
-        self.renew_deadline();
-    }
-
     /// Sets the maximum size of subsequent requests.
     pub(crate) fn set_frame_limit(&mut self, limit: usize) {
         self.frame_limit = limit;
@@ -329,11 +318,12 @@ fn other_protocol(prefix: &[u8; 4]) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Segments, Stream, WriteHalf};
-    use super::*;
     use futures_util::future::join_all;
     use tokio::io::AsyncWriteExt;
     use tokio::net::{TcpListener, TcpStream};
+
+    use super::super::{Segments, Stream, WriteHalf};
+    use super::*;
 
     async fn pair() -> (TcpStream, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind");
@@ -437,7 +427,7 @@ mod tests {
             assert_eq!(reader.buffer.capacity(), READ_SIZE, "it has space for the whole request");
             assert_eq!(reader.next().await.expect("read").expect("a frame").body, request[4..]);
         }
-        reader.resume([&request[..], &request[..5]].concat()[..].into());
+        reader.buffer = [&request[..], &request[..5]].concat()[..].into();
         client.write_all(&request[5..]).await.expect("write");
         for _ in 0..2 {
             assert_eq!(reader.next().await.expect("read").expect("a frame").body, request[4..]);

@@ -79,15 +79,6 @@ impl Stream {
         }
     }
 
-    /// The reverse of [`Stream::into_split`].
-    pub(crate) fn reunite(read: ReadHalf, write: WriteHalf) -> Stream {
-        Stream(match (read, write) {
-            (Left(tcp), Left(_)) => Left(tcp),
-            (Right(read), Right(write)) => Right(read.unsplit(write)),
-            _ => unreachable!("both halves are of one stream"),
-        })
-    }
-
     pub(crate) fn detach(self) -> io::Result<Detached> {
         self.socket().detach().map(|()| Detached(self))
     }

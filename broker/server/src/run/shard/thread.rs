@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Instant;
 
+use synod_node::metadata::AdminError;
+use synod_node::partition::PartitionError;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 use tokio::task::LocalSet;
@@ -14,13 +16,11 @@ use tokio_util::task::TaskTracker;
 
 use super::event_loop::{EventLoop, EventLoopParts};
 use crate::broker::Broker;
-use crate::clients::{self, Incoming, ThreadUsage};
+use crate::clients::{self, Accepted};
 use crate::limits::{LONG_TURN, SHARD_BLOCKING_THREADS};
 use crate::peers::Introduced;
 use crate::run::storage::Storage;
 use crate::run::{removed, runtime};
-use synod_node::metadata::AdminError;
-use synod_node::partition::PartitionError;
 
 /// Capacity of a shard's queue of new client connections.
 const ACCEPTED_QUEUE: usize = 128;
@@ -35,7 +35,7 @@ const INTRODUCED_QUEUE: usize = 128;
 /// A running shard.
 #[derive(Debug)]
 pub(in crate::run) struct ShardThread {
-    connections: mpsc::Sender<Incoming>,
+    connections: mpsc::Sender<Accepted>,
     peers: mpsc::Sender<Introduced>,
     tracker: TaskTracker,
     thread: JoinHandle<()>,
@@ -50,7 +50,6 @@ impl ShardThread {
         index: usize,
         broker: Arc<Broker>,
         storage: Storage,
-        usage: Arc<[ThreadUsage]>,
         parts: impl FnOnce() -> EventLoopParts + Send + 'static,
     ) -> io::Result<ShardThread> {
         let (connections, accepted) = mpsc::channel(ACCEPTED_QUEUE);
@@ -64,7 +63,7 @@ impl ShardThread {
             std::thread::Builder::new().name(format!("shard-{index}")).spawn(move || {
                 let Ok(runtime) = given.recv() else { return };
                 let (local, id) = (LocalSet::new(), broker.id());
-                let timer = TaskTimer { broker: broker.clone(), usage, index };
+                let timer = TaskTimer { broker: broker.clone() };
                 local.spawn_local(read_peers(introduced, timer.clone()));
                 local.spawn_local(serve_connections(accepted, timer.clone(), serving));
                 let shard = async move { EventLoop::new(parts()).run().await };
@@ -86,7 +85,7 @@ impl ShardThread {
     }
 
     /// The sender for this shard's new client connections.
-    pub(in crate::run) fn connections(&self) -> mpsc::Sender<Incoming> {
+    pub(in crate::run) fn connections(&self) -> mpsc::Sender<Accepted> {
         self.connections.clone()
     }
 
@@ -111,7 +110,7 @@ impl ShardThread {
 }
 
 async fn serve_connections(
-    mut accepted: mpsc::Receiver<Incoming>,
+    mut accepted: mpsc::Receiver<Accepted>,
     timer: TaskTimer,
     tracker: TaskTracker,
 ) {
@@ -137,19 +136,16 @@ async fn read_peers(mut introduced: mpsc::Receiver<Introduced>, timer: TaskTimer
 #[derive(Clone)]
 struct TaskTimer {
     broker: Arc<Broker>,
-    usage: Arc<[ThreadUsage]>,
-    index: usize,
 }
 
 impl TaskTimer {
-    /// Runs a task, and records its busy time and each slow `poll`, which blocks all other tasks.
+    /// Runs a task and records its long polls, which delay all other tasks of the thread.
     async fn run<T>(self, task: impl Future<Output = T>) -> T {
         let mut task = pin!(task);
         poll_fn(|cx| {
             let began = Instant::now();
             let polled = task.as_mut().poll(cx);
             let took = began.elapsed();
-            self.usage[self.index].add_busy(took);
             if took >= LONG_TURN {
                 self.broker.metrics().long_turns.record(took);
             }
