@@ -23,7 +23,6 @@ mod memory;
 pub mod metrics;
 mod net;
 mod node_identity;
-mod on_wake;
 mod open_connections;
 mod peers;
 mod random;

@@ -5,6 +5,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use synod_node::config::Voter;
+use synod_node::messages::ControlMessage;
 use synod_node::metadata::BrokerId;
 use synod_paxos::NodeId;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -21,10 +23,7 @@ use super::registry::PeerRegistry;
 use crate::limits::{DIAL_PAUSE_LIMIT, PEER_PACK_SIZE, PEER_STALL_TIMEOUT};
 use crate::metrics::LinkMetrics;
 use crate::net::{Segments, Stream, WriteHalf};
-use crate::on_wake::{on_wake, until_cancelled};
 use crate::task::spawn;
-use synod_node::config::Voter;
-use synod_node::messages::ControlMessage;
 
 /// The sending end of a link. Its task runs on the runtime that made it.
 #[derive(Debug)]
@@ -62,7 +61,7 @@ impl Link {
         };
         let stop = stop.child_token();
         let running = stop.clone().drop_guard();
-        spawn(async move { until_cancelled(&stop, task.run()).await });
+        spawn(async move { stop.run_until_cancelled(task.run()).await });
         Link { _running: running, queue, metrics }
     }
 
@@ -133,7 +132,7 @@ impl LinkTask {
     async fn send_all(&self, socket: Stream, session: Session) -> io::Error {
         let (read, write) = socket.into_split();
         tokio::select! {
-            error = on_wake(ping::lost(read)) => error,
+            error = ping::lost(read) => error,
             error = self.write_all(write, session) => error,
         }
     }

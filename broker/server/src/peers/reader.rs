@@ -6,7 +6,9 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes, BytesMut};
 use smallvec::SmallVec;
 use synod_log::batch::Batch;
+use synod_node::messages::{ControlMessage, PartitionMessage};
 use synod_node::metadata::BrokerId;
+use synod_node::shard::shard_of;
 use synod_paxos::NodeId;
 use tokio::io::AsyncReadExt;
 use tokio::sync::mpsc;
@@ -24,9 +26,6 @@ use crate::handles::shard::ShardHandle;
 use crate::limits::{BRIEF_CHECK_SIZE, TRANSFER_TURN_SIZE};
 use crate::memory::peer_budget::{InboundBudget, InboundShare};
 use crate::net::{Detached, HEAD_SIZE, Pace, ReadHalf};
-use crate::on_wake::{on_wake, until_cancelled};
-use synod_node::messages::{ControlMessage, PartitionMessage};
-use synod_node::shard::shard_of;
 
 /// Bytes asked of the socket when nothing is known about what comes.
 const READ_SIZE: usize = 64 << 10;
@@ -65,7 +64,7 @@ impl Introduced {
         let replaced = self.replaced.clone();
         let _present = (channel == Channel::Control).then(|| Present::new(registry.clone(), from));
         let peer = BrokerId(from.0).number();
-        match until_cancelled(&replaced, self.read_all(receiver)).await {
+        match replaced.run_until_cancelled(self.read_all(receiver)).await {
             None => tracing::debug!(
                 peer, %channel,
                 "closed a peer connection that a newer one replaced"
@@ -91,7 +90,7 @@ impl Introduced {
         let messages = Messages { registry: self.registry, from: self.from, receiver };
         tokio::select! {
             ended = messages.take(read, self.session) => ended,
-            error = on_wake(ping::beat(write)) => Err(error.into()),
+            error = ping::beat(write) => Err(error.into()),
         }
     }
 }

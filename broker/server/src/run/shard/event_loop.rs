@@ -11,6 +11,14 @@ use futures_util::stream::{Stream, StreamExt, unfold};
 use synod_log::journal::JournalRecord;
 use synod_log::key::PartitionKey;
 use synod_log::sync::JobPanicked;
+use synod_node::failure_detection::status::BrokerStatus;
+use synod_node::kafka_config::{SharedConfigs, TopicConfig};
+use synod_node::limits::PARTITIONS_PER_TURN;
+use synod_node::metadata::MetadataImage;
+use synod_node::metadata_quorum::Control;
+use synod_node::partition::{PartitionError, replica_config};
+use synod_node::shard::{Configs, Done, Place, Shard, ShardParts, Work};
+use synod_node::state_log::Now;
 use synod_paxos::NodeId;
 use tokio::sync::{mpsc, watch};
 use tokio::task::yield_now;
@@ -26,17 +34,8 @@ use crate::handles::image::ImageReader;
 use crate::handles::shard::ToShard;
 use crate::health::watchdog::ShardProgress;
 use crate::limits::{REPLICA_TICK, SHARD_TIME_SLICE, SHARD_TURN, SHARD_TURN_MESSAGES};
-use crate::on_wake::on_wake;
 use crate::peers::{Contacts, Links};
 use crate::run::storage::Storage;
-use synod_node::failure_detection::status::BrokerStatus;
-use synod_node::kafka_config::{SharedConfigs, TopicConfig};
-use synod_node::limits::PARTITIONS_PER_TURN;
-use synod_node::metadata::MetadataImage;
-use synod_node::metadata_quorum::Control;
-use synod_node::partition::{PartitionError, replica_config};
-use synod_node::shard::{Configs, Done, Place, Shard, ShardParts, Work};
-use synod_node::state_log::Now;
 
 /// The arguments of [`EventLoop::new`].
 #[derive(Debug)]
@@ -329,13 +328,13 @@ fn run(work: Work, storage: &Storage) -> Done {
 
 /// The published images. Unlike a future in each turn, a stream stays registered between turns.
 fn images(reader: ImageReader) -> impl Stream<Item = Arc<MetadataImage>> {
-    unfold(reader, async |mut it| Some((on_wake(it.changed()).await?, it))).fuse()
+    unfold(reader, async |mut it| Some((it.changed().await?, it))).fuse()
 }
 
 fn ticks() -> impl Stream {
     let mut interval = tokio::time::interval(REPLICA_TICK);
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    unfold(interval, async |mut it| Some((on_wake(it.tick()).await, it)))
+    unfold(interval, async |mut it| Some((it.tick().await, it)))
 }
 
 /// Sleeps until `at_ms` milliseconds after `started`, or forever if it is `None`.
