@@ -246,7 +246,7 @@ const MODULES: [(&str, &[&str]); 4] = [
         "broker/server/src/",
         &[
             "clock",
-            "limits metrics node_identity random task timeline",
+            "limits metrics node_identity random timeline",
             "fetch_sessions health memory share_sessions",
             "handles net",
             "security",

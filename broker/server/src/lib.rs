@@ -32,7 +32,6 @@ mod security;
 mod share_sessions;
 #[cfg(feature = "simulator")]
 pub mod simulation;
-mod task;
 mod timeline;
 
 pub use api::topic_regex::compile as compile_name_regex;

@@ -58,6 +58,7 @@ use synod_node::metadata_quorum::{GroupParts, KeepMembership, MetadataConfig, Pu
 use synod_node::shard::shard_of;
 use synod_paxos::NodeId;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::spawn;
 use tokio::sync::{mpsc, watch};
 
 use crate::broker::{Broker, BrokerParts};
@@ -71,7 +72,6 @@ use crate::limits::{
 };
 use crate::node_identity::sole_membership;
 use crate::peers::{ControlLinks, Inbound, Peers, Received};
-use crate::task::spawn;
 
 /// The line of Kafka's log that Testcontainers waits for.
 const KAFKA_READY: &str = "Transitioning from RECOVERY to RUNNING\n";
@@ -92,16 +92,10 @@ type Hangup = fn() -> BoxFuture<'static, ()>;
 /// Runs a broker until SIGTERM, SIGINT or SIGHUP, or until its cluster removes it. Prints a line on
 /// stdout when clients are served.
 ///
-/// An inlined function is compiled with its caller, together with the futures that it reaches. The
-/// `release` profile does not optimize that package, which shortens the build. So all code on a
-/// request path must be reached through a function that is neither inlined, generic nor async.
-///
 /// # Errors
 /// See [`ServeError`]. A write or sync that fails while the broker runs exits the process
 /// immediately instead, because it is no longer known which data is durable.
-#[inline]
 pub fn run(config: Config, program: Program) -> Result<(), ServeError> {
-    crate::api::register_rare_apis();
     limits::raise();
     let runtime = runtime::new("blocking", BLOCKING_THREADS).map_err(ServeError::Thread)?;
     runtime.block_on(serve(config, program))

@@ -11,6 +11,13 @@ use std::future::Future;
 use std::sync::Arc;
 
 use synod_log::identity::IncarnationHistory;
+use synod_node::config::Config;
+use synod_node::controller::{BeginControl, ControllerContext, ControllerRequest, RegisterBroker};
+use synod_node::failure_detection::connectivity::Connectivity;
+use synod_node::kafka_config::StaticConfigs;
+use synod_node::metadata::record::{Endpoint, Listener};
+use synod_node::metadata::{BrokerId, IncarnationId, LEVEL, MetadataImage};
+use synod_node::state_log::{AppliedState, StateLog};
 use synod_wire::{Frame, Message, Reader, Request, RequestHeader, Str, Uuid};
 use tokio::sync::{mpsc, watch};
 
@@ -20,13 +27,6 @@ use crate::handles::controller::ControllerHandle;
 use crate::handles::image::ImagePublisher;
 use crate::metrics::Metrics;
 use crate::peers::Contacts;
-use synod_node::config::Config;
-use synod_node::controller::{BeginControl, ControllerContext, ControllerRequest, RegisterBroker};
-use synod_node::failure_detection::connectivity::Connectivity;
-use synod_node::kafka_config::StaticConfigs;
-use synod_node::metadata::record::{Endpoint, Listener};
-use synod_node::metadata::{BrokerId, IncarnationId, LEVEL, MetadataImage};
-use synod_node::state_log::{AppliedState, StateLog};
 
 /// Runs `test` as a client of broker 1, beside a controller that decides at once.
 pub(super) async fn with_broker<T>(config: Config, test: impl AsyncFnOnce(&Context) -> T) -> T {
@@ -39,7 +39,6 @@ pub(super) async fn with_shards<T>(
     carried_out: Vec<watch::Receiver<u64>>,
     test: impl AsyncFnOnce(&Context) -> T,
 ) -> T {
-    super::register_rare_apis();
     let config = Arc::new(config);
     let (controller, inbox) = ControllerHandle::new(8);
     let (publisher, image) = ImagePublisher::new(MetadataImage::default());

@@ -80,7 +80,6 @@ mod write_txn_markers;
 
 use std::ops::RangeInclusive;
 use std::pin::pin;
-use std::sync::OnceLock;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -223,37 +222,10 @@ pub(crate) fn read_header(body: Bytes) -> Result<(RequestHeader, Reader), ApiErr
     Ok((header, reader))
 }
 
-/// Decodes a request and starts its handler.
-type Dispatch = fn(Call, Reader) -> Result<Pending, ApiError>;
-
-/// Serves the APIs that clients do not use for each batch of records.
-static RARE_APIS: OnceLock<Dispatch> = OnceLock::new();
-
-/// Must precede the first request. It is inlined, so that the caller's package compiles the
-/// handlers: see [`run`](crate::run()).
-#[inline]
-pub(crate) fn register_rare_apis() {
-    RARE_APIS.get_or_init(|| dispatch_rare);
-}
-
 /// Declares each API's versions, required permissions ([`Rights`]) and handler. This is the only
 /// list of the supported APIs, apart from Produce.
 macro_rules! apis {
-    (frequent { $($frequent:tt)* } rare { $($rare:tt)* }) => {
-        apis!(@tables $($frequent)* $($rare)*);
-
-        fn dispatch(call: Call, reader: Reader) -> Result<Pending, ApiError> {
-            apis!(@dispatch call reader $($frequent)*);
-            RARE_APIS.get().ok_or(ApiError::UnknownApi(ApiKey(call.header.api_key)))?(call, reader)
-        }
-
-        #[inline]
-        fn dispatch_rare(call: Call, reader: Reader) -> Result<Pending, ApiError> {
-            apis!(@dispatch call reader $($rare)*);
-            Err(ApiError::UnknownApi(ApiKey(call.header.api_key)))
-        }
-    };
-    (@tables $(
+    ($(
         $module:ident::$request:ident, $versions:expr, [$($operation:ident $kind:ident),*]
             => $handler:path;
     )*) => {
@@ -271,132 +243,129 @@ macro_rules! apis {
         fn served() -> impl Iterator<Item = (i16, RangeInclusive<i16>)> {
             [$((<messages::$module::$request as Message>::KEY.0, $versions)),*].into_iter()
         }
-    };
-    (@dispatch $call:ident $reader:ident $(
-        $module:ident::$request:ident, $versions:expr, $rights:tt => $handler:path;
-    )*) => {$(
-        if $call.header.api_key == <messages::$module::$request as Message>::KEY.0 {
-            if !$versions.contains(&$call.header.api_version) {
-                return refuse_version(&$call, $versions);
-            }
-            let request = $call.body::<messages::$module::$request>($reader)?;
-            return Ok(async move {
-                let response = $handler(&$call.context, &$call.header, request).await;
-                $call.answer::<messages::$module::$request>(response)
-            }
-            .boxed_local());
+
+        /// Decodes a request and starts its handler.
+        fn dispatch(call: Call, reader: Reader) -> Result<Pending, ApiError> {
+            $(if call.header.api_key == <messages::$module::$request as Message>::KEY.0 {
+                if !$versions.contains(&call.header.api_version) {
+                    return refuse_version(&call, $versions);
+                }
+                let request = call.body::<messages::$module::$request>(reader)?;
+                return Ok(async move {
+                    let response = $handler(&call.context, &call.header, request).await;
+                    call.answer::<messages::$module::$request>(response)
+                }
+                .boxed_local());
+            })*
+            Err(ApiError::UnknownApi(ApiKey(call.header.api_key)))
         }
-    )*};
+    };
 }
 
 apis! {
-    frequent {
-        fetch::FetchRequest, 4..=18, [Read Topic, ClusterAction Cluster] => fetch::handle;
-        share_fetch::ShareFetchRequest, 1..=2, [Read Group, Read Topic] => share::fetch;
-        share_acknowledge::ShareAcknowledgeRequest, 1..=2, [Read Group, Read Topic]
-            => share::acknowledge;
-        list_offsets::ListOffsetsRequest, 1..=11, [Describe Topic] => list_offsets::handle;
-        metadata::MetadataRequest, 0..=13, [Describe Topic, Describe Cluster] => metadata::handle;
-        offset_commit::OffsetCommitRequest, 2..=10, [Read Group, Read Topic] => offset_commit::handle;
-        heartbeat::HeartbeatRequest, 0..=4, [Read Group] => heartbeat::handle;
-        api_versions::ApiVersionsRequest, 0..=4, [] => api_versions::handle;
-        init_producer_id::InitProducerIdRequest, 0..=5,
-            [Write TransactionalId, IdempotentWrite Cluster, Write Topic] => init_producer_id::handle;
-        add_partitions_to_txn::AddPartitionsToTxnRequest, 0..=5,
-            [Write TransactionalId, Write Topic, ClusterAction Cluster]
-            => add_partitions_to_txn::handle;
-        add_offsets_to_txn::AddOffsetsToTxnRequest, 0..=4, [Write TransactionalId, Read Group]
-            => add_offsets_to_txn::handle;
-        end_txn::EndTxnRequest, 0..=5, [Write TransactionalId] => end_txn::handle;
-        txn_offset_commit::TxnOffsetCommitRequest, 0..=5,
-            [Write TransactionalId, Read Group, Read Topic] => txn_offset_commit::handle;
-        consumer_group_heartbeat::ConsumerGroupHeartbeatRequest, 0..=1, [Read Group, Describe Topic]
-            => group_heartbeat::consumer;
-        share_group_heartbeat::ShareGroupHeartbeatRequest, 1..=1, [Read Group, Describe Topic]
-            => group_heartbeat::share;
-    }
-    rare {
-        offset_fetch::OffsetFetchRequest, 1..=10, [Describe Group, Describe Topic]
-            => offset_fetch::handle;
-        find_coordinator::FindCoordinatorRequest, 0..=6, [Describe Group, Describe TransactionalId]
-            => find_coordinator::handle;
-        join_group::JoinGroupRequest, 0..=9, [Read Group] => join_group::handle;
-        leave_group::LeaveGroupRequest, 0..=5, [Read Group] => leave_group::handle;
-        sync_group::SyncGroupRequest, 0..=5, [Read Group] => sync_group::handle;
-        describe_groups::DescribeGroupsRequest, 0..=6, [Describe Group] => describe_groups::handle;
-        list_groups::ListGroupsRequest, 0..=5, [Describe Cluster, Describe Group]
-            => list_groups::handle;
-        delete_groups::DeleteGroupsRequest, 0..=2, [Delete Group] => delete_groups::handle;
-        offset_delete::OffsetDeleteRequest, 0..=0, [Delete Group, Read Topic] => offset_delete::handle;
-        create_topics::CreateTopicsRequest, 2..=7, [Create Cluster, Create Topic]
-            => create_topics_and_wait;
-        delete_topics::DeleteTopicsRequest, 1..=6, [Delete Cluster, Delete Topic]
-            => delete_topics::handle;
-        delete_records::DeleteRecordsRequest, 0..=2, [Delete Topic] => delete_records::handle;
-        offset_for_leader_epoch::OffsetForLeaderEpochRequest, 2..=4,
-            [ClusterAction Cluster, Describe Topic] => offset_for_leader_epoch::handle;
-        describe_configs::DescribeConfigsRequest, 1..=4,
-            [DescribeConfigs Topic, DescribeConfigs Group, DescribeConfigs Cluster]
-            => describe_configs::handle;
-        alter_configs::AlterConfigsRequest, 0..=2,
-            [AlterConfigs Topic, AlterConfigs Group, AlterConfigs Cluster] => alter_configs::handle;
-        describe_log_dirs::DescribeLogDirsRequest, 1..=5, [Describe Cluster]
-            => describe_log_dirs::handle;
-        create_partitions::CreatePartitionsRequest, 0..=3, [Alter Topic] => create_partitions_and_wait;
-        elect_leaders::ElectLeadersRequest, 0..=2, [Alter Cluster] => elect_leaders::handle;
-        alter_replica_log_dirs::AlterReplicaLogDirsRequest, 1..=2, [Alter Cluster]
-            => alter_replica_log_dirs::handle;
-        alter_partition_reassignments::AlterPartitionReassignmentsRequest, 0..=1, [Alter Cluster]
-            => alter_partition_reassignments::handle;
-        incremental_alter_configs::IncrementalAlterConfigsRequest, 0..=1,
-            [AlterConfigs Topic, AlterConfigs Group, AlterConfigs Cluster]
-            => alter_configs::handle_incremental;
-        list_partition_reassignments::ListPartitionReassignmentsRequest, 0..=0, [Describe Cluster]
-            => list_partition_reassignments::handle;
-        describe_cluster::DescribeClusterRequest, 0..=2, [Describe Cluster] => describe_cluster::handle;
-        describe_acls::DescribeAclsRequest, 1..=3, [Describe Cluster] => acls::describe;
-        create_acls::CreateAclsRequest, 1..=3, [Alter Cluster] => acls::create;
-        delete_acls::DeleteAclsRequest, 1..=3, [Alter Cluster] => acls::delete;
-        describe_client_quotas::DescribeClientQuotasRequest, 0..=1, [DescribeConfigs Cluster]
-            => quotas::describe;
-        describe_quorum::DescribeQuorumRequest, 0..=2, [Describe Cluster] => describe_quorum::handle;
-        describe_producers::DescribeProducersRequest, 0..=0, [Read Topic] => describe_producers::handle;
-        write_txn_markers::WriteTxnMarkersRequest, 1..=2, [ClusterAction Cluster]
-            => write_txn_markers::handle;
-        describe_transactions::DescribeTransactionsRequest, 0..=0,
-            [Describe TransactionalId, Describe Topic] => describe_transactions::handle;
-        list_transactions::ListTransactionsRequest, 0..=2, [Describe TransactionalId]
-            => list_transactions::handle;
-        consumer_group_describe::ConsumerGroupDescribeRequest, 0..=1, [Describe Group, Describe Topic]
-            => group_describe::consumer;
-        share_group_describe::ShareGroupDescribeRequest, 1..=1, [Describe Group, Describe Topic]
-            => group_describe::share;
-        describe_share_group_offsets::DescribeShareGroupOffsetsRequest, 0..=1,
-            [Describe Group, Describe Topic] => share_offsets::describe;
-        alter_share_group_offsets::AlterShareGroupOffsetsRequest, 0..=0, [Read Group, Read Topic]
-            => share_offsets::alter;
-        delete_share_group_offsets::DeleteShareGroupOffsetsRequest, 0..=0, [Delete Group, Read Topic]
-            => share_offsets::delete;
-        list_config_resources::ListConfigResourcesRequest, 0..=1, [DescribeConfigs Cluster]
-            => list_config_resources::handle;
-        alter_client_quotas::AlterClientQuotasRequest, 0..=1, [AlterConfigs Cluster] => quotas::alter;
-        describe_user_scram_credentials::DescribeUserScramCredentialsRequest, 0..=0, [Describe Cluster]
-            => users::describe;
-        alter_user_scram_credentials::AlterUserScramCredentialsRequest, 0..=0, [Alter Cluster]
-            => users::alter;
-        describe_topic_partitions::DescribeTopicPartitionsRequest, 0..=0, [Describe Topic]
-            => describe_topic_partitions::handle;
-        update_features::UpdateFeaturesRequest, 0..=2, [Alter Cluster]
-            => operate_cluster::update_features;
-        unregister_broker::UnregisterBrokerRequest, 0..=0, [Alter Cluster]
-            => operate_cluster::unregister;
-        add_raft_voter::AddRaftVoterRequest, 0..=1, [Alter Cluster] => operate_cluster::add_voter;
-        remove_raft_voter::RemoveRaftVoterRequest, 0..=0, [Alter Cluster]
-            => operate_cluster::remove_voter;
-        operate_cluster::OperateClusterRequest, 0..=0, [Alter Cluster] => operate_cluster::handle;
-        sasl_handshake::SaslHandshakeRequest, 0..=1, [] => sasl::handshake;
-        sasl_authenticate::SaslAuthenticateRequest, 0..=2, [] => sasl::authenticate;
-    }
+    fetch::FetchRequest, 4..=18, [Read Topic, ClusterAction Cluster] => fetch::handle;
+    share_fetch::ShareFetchRequest, 1..=2, [Read Group, Read Topic] => share::fetch;
+    share_acknowledge::ShareAcknowledgeRequest, 1..=2, [Read Group, Read Topic]
+        => share::acknowledge;
+    list_offsets::ListOffsetsRequest, 1..=11, [Describe Topic] => list_offsets::handle;
+    metadata::MetadataRequest, 0..=13, [Describe Topic, Describe Cluster] => metadata::handle;
+    offset_commit::OffsetCommitRequest, 2..=10, [Read Group, Read Topic] => offset_commit::handle;
+    heartbeat::HeartbeatRequest, 0..=4, [Read Group] => heartbeat::handle;
+    api_versions::ApiVersionsRequest, 0..=4, [] => api_versions::handle;
+    init_producer_id::InitProducerIdRequest, 0..=5,
+        [Write TransactionalId, IdempotentWrite Cluster, Write Topic] => init_producer_id::handle;
+    add_partitions_to_txn::AddPartitionsToTxnRequest, 0..=5,
+        [Write TransactionalId, Write Topic, ClusterAction Cluster]
+        => add_partitions_to_txn::handle;
+    add_offsets_to_txn::AddOffsetsToTxnRequest, 0..=4, [Write TransactionalId, Read Group]
+        => add_offsets_to_txn::handle;
+    end_txn::EndTxnRequest, 0..=5, [Write TransactionalId] => end_txn::handle;
+    txn_offset_commit::TxnOffsetCommitRequest, 0..=5,
+        [Write TransactionalId, Read Group, Read Topic] => txn_offset_commit::handle;
+    consumer_group_heartbeat::ConsumerGroupHeartbeatRequest, 0..=1, [Read Group, Describe Topic]
+        => group_heartbeat::consumer;
+    share_group_heartbeat::ShareGroupHeartbeatRequest, 1..=1, [Read Group, Describe Topic]
+        => group_heartbeat::share;
+    offset_fetch::OffsetFetchRequest, 1..=10, [Describe Group, Describe Topic]
+        => offset_fetch::handle;
+    find_coordinator::FindCoordinatorRequest, 0..=6, [Describe Group, Describe TransactionalId]
+        => find_coordinator::handle;
+    join_group::JoinGroupRequest, 0..=9, [Read Group] => join_group::handle;
+    leave_group::LeaveGroupRequest, 0..=5, [Read Group] => leave_group::handle;
+    sync_group::SyncGroupRequest, 0..=5, [Read Group] => sync_group::handle;
+    describe_groups::DescribeGroupsRequest, 0..=6, [Describe Group] => describe_groups::handle;
+    list_groups::ListGroupsRequest, 0..=5, [Describe Cluster, Describe Group]
+        => list_groups::handle;
+    delete_groups::DeleteGroupsRequest, 0..=2, [Delete Group] => delete_groups::handle;
+    offset_delete::OffsetDeleteRequest, 0..=0, [Delete Group, Read Topic] => offset_delete::handle;
+    create_topics::CreateTopicsRequest, 2..=7, [Create Cluster, Create Topic]
+        => create_topics_and_wait;
+    delete_topics::DeleteTopicsRequest, 1..=6, [Delete Cluster, Delete Topic]
+        => delete_topics::handle;
+    delete_records::DeleteRecordsRequest, 0..=2, [Delete Topic] => delete_records::handle;
+    offset_for_leader_epoch::OffsetForLeaderEpochRequest, 2..=4,
+        [ClusterAction Cluster, Describe Topic] => offset_for_leader_epoch::handle;
+    describe_configs::DescribeConfigsRequest, 1..=4,
+        [DescribeConfigs Topic, DescribeConfigs Group, DescribeConfigs Cluster]
+        => describe_configs::handle;
+    alter_configs::AlterConfigsRequest, 0..=2,
+        [AlterConfigs Topic, AlterConfigs Group, AlterConfigs Cluster] => alter_configs::handle;
+    describe_log_dirs::DescribeLogDirsRequest, 1..=5, [Describe Cluster]
+        => describe_log_dirs::handle;
+    create_partitions::CreatePartitionsRequest, 0..=3, [Alter Topic] => create_partitions_and_wait;
+    elect_leaders::ElectLeadersRequest, 0..=2, [Alter Cluster] => elect_leaders::handle;
+    alter_replica_log_dirs::AlterReplicaLogDirsRequest, 1..=2, [Alter Cluster]
+        => alter_replica_log_dirs::handle;
+    alter_partition_reassignments::AlterPartitionReassignmentsRequest, 0..=1, [Alter Cluster]
+        => alter_partition_reassignments::handle;
+    incremental_alter_configs::IncrementalAlterConfigsRequest, 0..=1,
+        [AlterConfigs Topic, AlterConfigs Group, AlterConfigs Cluster]
+        => alter_configs::handle_incremental;
+    list_partition_reassignments::ListPartitionReassignmentsRequest, 0..=0, [Describe Cluster]
+        => list_partition_reassignments::handle;
+    describe_cluster::DescribeClusterRequest, 0..=2, [Describe Cluster] => describe_cluster::handle;
+    describe_acls::DescribeAclsRequest, 1..=3, [Describe Cluster] => acls::describe;
+    create_acls::CreateAclsRequest, 1..=3, [Alter Cluster] => acls::create;
+    delete_acls::DeleteAclsRequest, 1..=3, [Alter Cluster] => acls::delete;
+    describe_client_quotas::DescribeClientQuotasRequest, 0..=1, [DescribeConfigs Cluster]
+        => quotas::describe;
+    describe_quorum::DescribeQuorumRequest, 0..=2, [Describe Cluster] => describe_quorum::handle;
+    describe_producers::DescribeProducersRequest, 0..=0, [Read Topic] => describe_producers::handle;
+    write_txn_markers::WriteTxnMarkersRequest, 1..=2, [ClusterAction Cluster]
+        => write_txn_markers::handle;
+    describe_transactions::DescribeTransactionsRequest, 0..=0,
+        [Describe TransactionalId, Describe Topic] => describe_transactions::handle;
+    list_transactions::ListTransactionsRequest, 0..=2, [Describe TransactionalId]
+        => list_transactions::handle;
+    consumer_group_describe::ConsumerGroupDescribeRequest, 0..=1, [Describe Group, Describe Topic]
+        => group_describe::consumer;
+    share_group_describe::ShareGroupDescribeRequest, 1..=1, [Describe Group, Describe Topic]
+        => group_describe::share;
+    describe_share_group_offsets::DescribeShareGroupOffsetsRequest, 0..=1,
+        [Describe Group, Describe Topic] => share_offsets::describe;
+    alter_share_group_offsets::AlterShareGroupOffsetsRequest, 0..=0, [Read Group, Read Topic]
+        => share_offsets::alter;
+    delete_share_group_offsets::DeleteShareGroupOffsetsRequest, 0..=0, [Delete Group, Read Topic]
+        => share_offsets::delete;
+    list_config_resources::ListConfigResourcesRequest, 0..=1, [DescribeConfigs Cluster]
+        => list_config_resources::handle;
+    alter_client_quotas::AlterClientQuotasRequest, 0..=1, [AlterConfigs Cluster] => quotas::alter;
+    describe_user_scram_credentials::DescribeUserScramCredentialsRequest, 0..=0, [Describe Cluster]
+        => users::describe;
+    alter_user_scram_credentials::AlterUserScramCredentialsRequest, 0..=0, [Alter Cluster]
+        => users::alter;
+    describe_topic_partitions::DescribeTopicPartitionsRequest, 0..=0, [Describe Topic]
+        => describe_topic_partitions::handle;
+    update_features::UpdateFeaturesRequest, 0..=2, [Alter Cluster]
+        => operate_cluster::update_features;
+    unregister_broker::UnregisterBrokerRequest, 0..=0, [Alter Cluster]
+        => operate_cluster::unregister;
+    add_raft_voter::AddRaftVoterRequest, 0..=1, [Alter Cluster] => operate_cluster::add_voter;
+    remove_raft_voter::RemoveRaftVoterRequest, 0..=0, [Alter Cluster]
+        => operate_cluster::remove_voter;
+    operate_cluster::OperateClusterRequest, 0..=0, [Alter Cluster] => operate_cluster::handle;
+    sasl_handshake::SaslHandshakeRequest, 0..=1, [] => sasl::handshake;
+    sasl_authenticate::SaslAuthenticateRequest, 0..=2, [] => sasl::authenticate;
 }
 
 async fn create_topics_and_wait(

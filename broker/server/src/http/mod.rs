@@ -9,19 +9,20 @@ mod console;
 mod health;
 mod routes;
 
-pub use console::{Console, ConsoleResponse, CurrentImage, MakeConsole};
-pub use health::{Health, Probe, Readiness};
-
-use crate::metrics::Metrics;
-use crate::security::HttpSecurity;
-use console::ConsoleSlot;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::thread::JoinHandle;
+
+use console::ConsoleSlot;
+pub use console::{Console, ConsoleResponse, CurrentImage, MakeConsole};
+pub use health::{Health, Probe, Readiness};
 use synod_node::config::HostPort;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
+
+use crate::metrics::Metrics;
+use crate::security::HttpSecurity;
 
 /// The running HTTP server. Dropping it stops it.
 #[derive(Debug)]
@@ -40,7 +41,6 @@ impl HttpServer {
     ///
     /// # Errors
     /// The address cannot be resolved or bound, or the system refuses a thread.
-    #[inline]
     pub fn start(
         address: &HostPort,
         metrics: Arc<Metrics>,
@@ -50,7 +50,6 @@ impl HttpServer {
     }
 
     /// As [`HttpServer::start`], with TLS and tokens.
-    #[inline]
     pub(crate) fn start_with(
         address: &HostPort,
         metrics: Arc<Metrics>,

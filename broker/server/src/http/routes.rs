@@ -1,8 +1,7 @@
 //! HTTP routes and their handlers.
 
-use super::{Health, Readiness};
-use crate::metrics::Metrics;
-use crate::security::HttpSecurity;
+use std::sync::Arc;
+
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
@@ -10,9 +9,12 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
 use bytes::Bytes;
-use std::sync::Arc;
 use synod_log::descriptors;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use super::{Health, Readiness};
+use crate::metrics::Metrics;
+use crate::security::HttpSecurity;
 
 /// Responses of `/metrics` that may be in memory at once. Further scrapes wait.
 const SCRAPES: usize = 4;
@@ -37,7 +39,6 @@ struct Broker {
     scrapes: Arc<Semaphore>,
 }
 
-#[inline]
 pub(super) fn router(metrics: Arc<Metrics>, health: Health, security: HttpSecurity) -> Router {
     Router::new()
         .route("/", get(index))

@@ -17,6 +17,7 @@ use synod_etcd::messages::Response;
 use synod_etcd::protobuf::{Budget, Message};
 use synod_etcd::{Code, Error};
 use synod_node::kv::limits::REQUEST_SIZE;
+use tokio::spawn;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
@@ -25,7 +26,6 @@ use super::connection::Client;
 use super::memory::{Held, Memory};
 use super::{Port, members};
 use crate::limits::{FRAME_READ_TIMEOUT, STALL_TIMEOUT};
-use crate::task::spawn;
 
 /// What stands before and after each message of a JSON stream.
 const STREAMED: [&str; 2] = ["{\"result\":", "}\n"];

@@ -22,6 +22,7 @@ use synod_node::kv::{Answer, Ask, KV_TOPIC};
 use synod_node::metadata::AdminErrorKind;
 use synod_node::metadata::record::GROWTH_LEVEL;
 use tokio::net::TcpListener;
+use tokio::spawn;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -34,7 +35,6 @@ use crate::context::Context;
 use crate::kv_leader;
 use crate::metrics::kv::PortMetrics;
 use crate::security::Listener;
-use crate::task::spawn;
 
 /// Pause before the broker tries something of its own again.
 const PAUSE: Duration = Duration::from_millis(500);

@@ -9,6 +9,7 @@ use synod_node::config::Voter;
 use synod_node::messages::ControlMessage;
 use synod_node::metadata::BrokerId;
 use synod_paxos::NodeId;
+use tokio::spawn;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::backoff::Backoff;
@@ -23,7 +24,6 @@ use super::registry::PeerRegistry;
 use crate::limits::{DIAL_PAUSE_LIMIT, PEER_PACK_SIZE, PEER_STALL_TIMEOUT};
 use crate::metrics::LinkMetrics;
 use crate::net::{Segments, Stream, WriteHalf};
-use crate::task::spawn;
 
 /// The sending end of a link. Its task runs on the runtime that made it.
 #[derive(Debug)]

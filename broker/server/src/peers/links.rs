@@ -7,12 +7,12 @@ use arc_swap::ArcSwap;
 use synod_node::messages::{ControlMessage, PartitionMessage};
 use synod_node::metadata::Membership;
 use synod_paxos::NodeId;
+use tokio::spawn;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::channel::Channel;
 use super::link::Link;
 use super::registry::PeerRegistry;
-use crate::task::spawn;
 
 /// A shard's links: one to each peer. Clones speak of the same links, which end with the last.
 #[derive(Clone, Debug)]

@@ -6,20 +6,21 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use synod_node::messages::ControlMessage;
 use synod_node::metadata::{AdminError, BrokerId};
 use synod_paxos::NodeId;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::spawn;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::admission;
 use super::channel::Channel;
 use super::dial::read_introduction;
 use super::frame::{FrameDecoder, FrameError};
 use super::hello::{Hello, HelloReply, Mismatch, Refusal, Session};
 use super::reader::{Introduced, Receiver};
 use super::registry::PeerRegistry;
-use super::socket;
+use super::{admission, socket};
 use crate::handles::controller::ControllerHandle;
 use crate::limits::{
     CALLS_RECEIVED, CONTROL_RECEIVED, HELLO_TIMEOUT, LAGS_RECEIVED, UNAUTHENTICATED_PEERS,
@@ -28,8 +29,6 @@ use crate::memory::peer_budget::InboundShare;
 use crate::net::{Stream, UnauthenticatedConnections, plain};
 use crate::random::random_id;
 use crate::security::PeerSecurity;
-use crate::task::spawn;
-use synod_node::messages::ControlMessage;
 
 /// Where introduced connections lead, once the broker serves.
 #[derive(Debug)]

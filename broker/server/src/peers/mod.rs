@@ -42,11 +42,14 @@ pub(crate) mod transport;
 #[cfg(feature = "simulator")]
 mod tunnel;
 
+use std::sync::Arc;
+
 pub(crate) use contacts::Contacts;
 pub use dialer::{Dialer, dialer_of};
 pub(crate) use formation::FormationError;
 #[cfg(feature = "simulator")]
 pub use formation::Round;
+use futures_util::future::join_all;
 pub use hello::Introduction;
 #[cfg(feature = "simulator")]
 pub use hello::Mismatch;
@@ -54,19 +57,17 @@ pub(crate) use links::{ControlLinks, Links};
 pub(crate) use listener::{Inbound, Received};
 pub(crate) use presence::PresenceReader;
 pub(crate) use reader::Introduced;
-#[cfg(feature = "simulator")]
-pub use tunnel::Tunnel;
-
-use std::sync::Arc;
-
-use futures_util::future::join_all;
 use synod_log::identity::{ClusterId, DirectoryId, IncarnationHistory, InitialMembership};
 use synod_log::journal::Journal;
+use synod_node::config::{Cluster, HostPort, Seed};
 use synod_node::messages::Incarnation;
 use synod_node::metadata::{BrokerId, Membership};
 use tokio::net::TcpListener;
+use tokio::spawn;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+#[cfg(feature = "simulator")]
+pub use tunnel::Tunnel;
 
 use self::channel::Channel;
 use self::formation::Formation;
@@ -75,8 +76,6 @@ use self::registry::PeerRegistry;
 use crate::handles::image::ImageReader;
 use crate::metrics::Metrics;
 use crate::security::PeerSecurity;
-use crate::task::spawn;
-use synod_node::config::{Cluster, HostPort, Seed};
 
 /// This broker's part in the peers' protocol. Clones speak of the same.
 #[derive(Clone, Debug)]

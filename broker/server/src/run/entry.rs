@@ -8,6 +8,9 @@ use std::sync::Arc;
 use synod_log::data_dir::{ClaimedDir, DataDir};
 use synod_log::identity::{DirectoryId, InitialMembership};
 use synod_log::os::OsStorage;
+use synod_node::config::{Cluster, Config, HostPort, PeerTls, Seed};
+use synod_node::messages::Incarnation;
+use tokio::spawn;
 
 use super::ServeError;
 use super::addresses::{PeerAddresses, retry};
@@ -16,12 +19,8 @@ use crate::http::{Health, HttpServer, Readiness};
 use crate::metrics::Metrics;
 use crate::node_identity::{id_of, membership_of, record_admission};
 use crate::peers::{FormationError, Own, Peers};
-use crate::random::random_id;
-use crate::random::random_topic_id;
+use crate::random::{random_id, random_topic_id};
 use crate::security::Security;
-use crate::task::spawn;
-use synod_node::config::{Cluster, Config, HostPort, PeerTls, Seed};
-use synod_node::messages::Incarnation;
 
 /// A broker that holds its directory and its sockets, and answers other brokers and supervisors.
 #[derive(Debug)]

@@ -7,7 +7,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use synod_log::key::PartitionKey;
+use synod_node::messages::{ControlMessage, LagAsked, LagTold};
+use synod_node::metadata::{BrokerId, TopicId};
 use synod_paxos::NodeId;
+use tokio::spawn;
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
@@ -17,9 +20,6 @@ use super::observe_groups::first_time_ms;
 use crate::broker::Broker;
 use crate::limits::{LAG_INTERVAL, LAG_MAX_AGE, LAG_PLACES};
 use crate::peers::{ControlLinks, Received};
-use crate::task::spawn;
-use synod_node::messages::{ControlMessage, LagAsked, LagTold};
-use synod_node::metadata::{BrokerId, TopicId};
 
 /// What the leaders of partitions elsewhere have told. Holds no more than was asked about last.
 #[derive(Debug, Default)]

@@ -6,9 +6,9 @@ use synod_mirror::Hub;
 use synod_node::calls::Calls;
 use synod_node::config::Config;
 use synod_node::kafka_config::StaticConfigs;
+use tokio::spawn;
 
 use crate::broker::Broker;
-use crate::task::spawn;
 
 /// What that client needs of the broker.
 #[derive(Clone, Debug)]

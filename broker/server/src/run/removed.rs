@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use synod_node::config::Config;
 use synod_node::metadata::{AdminError, BrokerId};
+use tokio::spawn;
 
 use super::ServeError;
 use super::listeners::start_http;
 use crate::http::{Health, Readiness};
 use crate::metrics::Metrics;
 use crate::security::Security;
-use crate::task::spawn;
 
 /// Set by a removed broker for the program that replaces it in its process.
 const REMOVED: &str = "_SYNOD_REMOVED";

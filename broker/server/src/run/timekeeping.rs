@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use synod_log::data_dir::CLOCK;
 use synod_node::clock::{DOWNTIME_MS, SKEW_MS};
+use tokio::spawn;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use crate::clock;
 use crate::limits::REPLICA_TICK;
-use crate::task::spawn;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);

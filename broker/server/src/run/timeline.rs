@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use synod_node::metadata::TopicId;
+use tokio::spawn;
 
 use crate::broker::Broker;
 use crate::clock::unix_time_ms;
-use crate::task::spawn;
 use crate::timeline::{Change, Event, broker_events, partition_changes};
 
 /// Time between two looks at whether this broker leads its new partitions.

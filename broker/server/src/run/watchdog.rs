@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use synod_node::limits::REOPEN_FREE_SIZE;
+use tokio::spawn;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use crate::broker::Broker;
 use crate::health::watchdog::CHECK_INTERVAL;
 use crate::metrics::DiskSpace;
-use crate::task::spawn;
 
 pub(super) fn start(broker: &Arc<Broker>) {
     spawn(watch_stalls(broker.clone()));

@@ -11,10 +11,10 @@ use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::spawn;
 
 use crate::limits::SECURITY_FILE_SIZE;
 use crate::net::Stream;
-use crate::task::spawn;
 
 const MAX_REDIRECTS: usize = 5;
 

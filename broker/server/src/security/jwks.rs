@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use axum::http::Uri;
-use futures_util::future::{BoxFuture, FutureExt};
 use rustls::ClientConfig;
 use synod_node::config::OAuthConfig;
 use synod_security::pem;
@@ -39,9 +38,6 @@ pub(super) enum Jwks {
 pub(super) struct Remote {
     url: Uri,
     downloader: Downloader,
-    /// [`Remote::fetch`]. Behind this pointer the HTTP client is compiled with the startup code,
-    /// and not with the logins: see [`run`](crate::run()).
-    fetch: fn(&Remote) -> BoxFuture<'_, Fetched>,
     /// The keys, and when they were fetched.
     known: ArcSwap<(Arc<Keys>, Instant)>,
     /// Held by whoever fetches.
@@ -50,7 +46,6 @@ pub(super) struct Remote {
 
 impl Jwks {
     /// A URL is first asked at the first login: a broker starts while its issuer is down.
-    #[inline]
     pub(super) fn load(config: &OAuthConfig, watcher: &mut Watcher) -> Result<Jwks, String> {
         let place = config.jwks.as_deref().ok_or("oauth.jwks is not set")?;
         let tls = match place.split_once("://") {
@@ -73,7 +68,7 @@ impl Jwks {
         let known = ArcSwap::from_pointee((Arc::default(), Instant::now()));
         let next_fetch = Arc::new(Mutex::new(Instant::now()));
         let downloader = Downloader { tls, proxies: proxies(|name| std::env::var(name).ok()) };
-        let remote = Remote { url, downloader, fetch: |it| it.fetch().boxed(), known, next_fetch };
+        let remote = Remote { url, downloader, known, next_fetch };
         Ok(Jwks::Url(Arc::new(remote)))
     }
 
@@ -101,7 +96,7 @@ impl Remote {
         *next_fetch = Instant::now() + FETCH_PAUSE;
         // A task: the login that has used up the turn may be given up meanwhile.
         let fetch = tokio::spawn(async move {
-            let fetched = timeout(FETCH_TIMEOUT, (self.fetch)(&self)).await;
+            let fetched = timeout(FETCH_TIMEOUT, self.fetch()).await;
             match fetched.unwrap_or_else(|late| Err(late.into())) {
                 Ok(keys) => self.known.store(Arc::new((keys.into(), Instant::now()))),
                 Err(error) => {

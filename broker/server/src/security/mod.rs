@@ -47,7 +47,6 @@ pub(crate) struct Security {
 impl Security {
     /// # Errors
     /// A file or a rule cannot be used.
-    #[inline]
     pub(crate) fn load(config: &Config) -> Result<Security, String> {
         let mut watcher = Watcher::default();
         let listeners = config.client_listeners().into_iter().map(|it| {
@@ -97,7 +96,6 @@ pub(crate) struct Listener {
 
 impl Listener {
     /// `alpn`: the protocols that TLS offers.
-    #[inline]
     fn load(
         config: ListenerConfig,
         alpn: &'static [&str],
