@@ -140,11 +140,11 @@ fn function_name(line: &str) -> Option<&str> {
 }
 
 #[test]
-fn unsafe_lives_in_two_files() {
-    const ALLOWED: [&str; 2] = ["log/src/mmap.rs", "log/src/wal/gather/avx2.rs"];
+fn unsafe_lives_in_one_file() {
+    const ALLOWED: &str = "log/src/mmap.rs";
     let mut violations = Vec::new();
     for File { path, text } in rust_files() {
-        if ALLOWED.contains(&path.as_str()) || path == "broker/tests/tidy.rs" {
+        if path == ALLOWED || path == "broker/tests/tidy.rs" {
             continue;
         }
         for (index, line) in text.lines().enumerate() {

@@ -36,7 +36,6 @@ use std::ops::{Deref, Range};
 
 use bytes::BufMut as _;
 
-use super::gather::Unfinished;
 use super::parity::{self, BLOCK_SIZE};
 use crate::journal::{take, take_key, take_u32, take_u64};
 use crate::key::PartitionKey;
@@ -387,9 +386,9 @@ pub(super) fn encode_frame(
     assert!((1..=2).contains(&link.copies), "a frame is written once or twice");
     assert!(!has_parity || link.copies == 1, "parity replaces the second copy");
     let frame_size = frame_size(lines.len(), size);
-    let (head, rest) = out[..frame_size].split_at_mut(PREFIX_SIZE - SUMMARY_SIZE);
+    let rest = &mut out[PREFIX_SIZE - SUMMARY_SIZE..frame_size];
     let (summary, rest) = rest.split_at_mut(SUMMARY_SIZE);
-    let (directory, rest) = rest.split_at_mut(lines.len() * LINE_SIZE);
+    let (directory, mut rest) = rest.split_at_mut(lines.len() * LINE_SIZE);
     lines.iter().zip(directory.chunks_mut(LINE_SIZE)).for_each(|(line, out)| line.encode(out));
     let (checked, mut summary_crc) = summary.split_at_mut(SUMMARY_CHECKED);
     let mut fields = &mut *checked;
@@ -401,22 +400,17 @@ pub(super) fn encode_frame(
     fields.put_u32_le(lines.len() as u32);
     summary_crc.put_u32_le(seal.checksum([checked, directory]));
 
-    let mut tail = &mut rest[size..];
-    [&*directory, TAIL_MARKER, summary].into_iter().for_each(|part| tail.put_slice(part));
+    batches.for_each(|part| rest.put_slice(&part));
+    [&*directory, TAIL_MARKER, summary].into_iter().for_each(|part| rest.put_slice(part));
+    assert!(rest.is_empty(), "the batches have the size that the lines give");
 
-    // The checksum covers the seal instead of the 8-byte head, so put the generation there for now.
-    let (prefix, stand_in) = (seal.salt.to_le_bytes(), seal.generation.to_le_bytes());
-    head.copy_from_slice(&stand_in);
-    let (bytes, start) = (&mut out[..frame_size], batches_start(lines.len()));
-    let mut sum = has_parity.then_some([0; BLOCK_SIZE]);
-    let unfinished = Unfinished { prefix, bytes, missing: start..start + size };
-    let crc = unfinished.gather(batches, sum.as_mut());
-    let mut head = &mut out[..stand_in.len()];
+    let crc = seal.checksum([&out[PREFIX_SIZE - SUMMARY_SIZE..frame_size]]);
+    let mut head = &mut *out;
     head.put_slice(MARKER);
     head.put_u32_le(crc);
-    if let Some(sum) = &mut sum {
-        (0..stand_in.len()).for_each(|at| sum[at] ^= stand_in[at] ^ out[at]);
-        parity::write(&mut out[frame_size..], sum, frame_size);
+    if has_parity {
+        let (frame, out) = out.split_at_mut(frame_size);
+        parity::write(out, frame);
         return (frame_size + BLOCK_SIZE, crc);
     }
     if link.copies == 1 {

@@ -25,7 +25,6 @@
 mod error;
 mod frame;
 mod frame_memory;
-mod gather;
 #[cfg(feature = "planted-bugs")]
 pub mod inspect;
 mod parity;

@@ -11,10 +11,11 @@ use bytes::BufMut as _;
 /// or a device loses at once.
 pub(super) const BLOCK_SIZE: usize = 4096;
 
-/// Writes the parity of a frame to the start of `out`, given the XOR of the frame's blocks.
-pub(super) fn write(mut out: &mut [u8], sum: &[u8; BLOCK_SIZE], frame_size: usize) {
+/// Writes the parity of a frame to the start of `out`.
+pub(super) fn write(mut out: &mut [u8], frame: &[u8]) {
+    let sum = xor_of_blocks(frame);
     // The parity begins where the frame ends.
-    let (second, first) = sum.split_at(frame_size % BLOCK_SIZE);
+    let (second, first) = sum.split_at(frame.len() % BLOCK_SIZE);
     out.put_slice(first);
     out.put_slice(second);
 }
@@ -49,7 +50,7 @@ pub(super) fn is_intact(bytes: &[u8]) -> bool {
     xor_of_blocks(bytes) == [0; BLOCK_SIZE]
 }
 
-pub(super) fn xor_of_blocks(bytes: &[u8]) -> [u8; BLOCK_SIZE] {
+fn xor_of_blocks(bytes: &[u8]) -> [u8; BLOCK_SIZE] {
     let mut sum = [0; BLOCK_SIZE];
     // Four blocks at a time, so that the sum is loaded and stored less often.
     let (groups, _) = bytes.as_chunks::<BLOCK_SIZE>().0.as_chunks::<4>();
