@@ -12,6 +12,10 @@ use synod_wire::{Str, Uuid};
 /// A session that was not used for this long may be evicted for a new one (Kafka's default).
 const EVICTION_AGE: Duration = Duration::from_secs(120);
 
+/// A session that is unused for this long is dropped when another one opens. Many clients exit
+/// without closing theirs.
+const EXPIRATION: Duration = Duration::from_secs(600);
+
 /// Session epoch of a request that closes its session or uses none.
 const FINAL_EPOCH: i32 = -1;
 /// Session epoch of a request that opens a session.
@@ -204,6 +208,7 @@ impl Sessions {
             return None;
         }
         let mut by_id = lock(&self.by_id);
+        by_id.retain(|_, session| now.duration_since(lock(session).used) < EXPIRATION);
         if by_id.len() >= self.capacity {
             let oldest = by_id.iter().map(|(&id, session)| (lock(session).used, id)).min();
             match oldest {
@@ -407,6 +412,21 @@ mod tests {
         };
         let ids = [open().session_id, open().session_id];
         assert!(ids[0] > 0 && ids[1] > 0 && ids[0] != ids[1], "{ids:?}");
+    }
+
+    #[test]
+    fn abandoned_session_expires_and_a_used_one_stays() {
+        let (sessions, now) = (Sessions::new(9), Instant::now());
+        let fetch = |id, epoch, at| {
+            sessions
+                .begin(claim(id, epoch), vec![wanted("a", 0, 0)], &[], at)
+                .map(|it| it.session_id)
+        };
+        let [abandoned, used] = [(); 2].map(|()| fetch(0, INITIAL_EPOCH, now).unwrap());
+        fetch(used, 1, now + EXPIRATION / 2).unwrap();
+        fetch(0, INITIAL_EPOCH, now + EXPIRATION).unwrap();
+        assert_eq!(fetch(abandoned, 1, now + EXPIRATION), Err(SessionError::NotFound));
+        assert_eq!(fetch(used, 2, now + EXPIRATION), Ok(used));
     }
 
     #[test]
