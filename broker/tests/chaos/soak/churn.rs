@@ -83,7 +83,9 @@ async fn records(cluster: Cluster, name: &str, round: u64) -> Outcome {
     let producer = Producer::new(cluster, ProducerConfig::default())?;
     let keyed = ProducerRecord::new("compacted").key(name.to_owned());
     let large = ProducerRecord::new("records").partition(round as i32 % 3).value(vec![7; 64 << 10]);
-    let value = keyed.clone().value("value");
+    // Compaction must shrink the log. A value that is hardly larger than the gap that replaces it
+    // keeps the dirty ratio low, and each leader change then delays the next compaction further.
+    let value = keyed.clone().value(vec![7; 1024]);
     tokio::try_join!(biased; producer.write(large), producer.write(value), producer.write(keyed))?;
     Ok(())
 }
