@@ -202,7 +202,12 @@ impl PartitionQueue {
         }
         self.wants_new_epoch |= failure == Failure::SequenceLost;
         for mut batch in batches {
-            batch.maybe_written = failure == Failure::Unknown;
+            batch.maybe_written = match failure {
+                Failure::Unknown => true,
+                Failure::NotWritten => false,
+                // A broker that has forgotten the producer says nothing about earlier attempts.
+                Failure::SequenceLost => batch.maybe_written,
+            };
             let at = self.waiting.partition_point(|other| other.position() < batch.position());
             self.waiting.insert(at, batch);
         }

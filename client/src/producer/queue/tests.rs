@@ -231,3 +231,14 @@ fn sequences_wrap_to_zero() {
     assert_eq!(sequence_after(i32::MAX, 1), 0);
     assert_eq!(sequence_after(i32::MAX - 1, 4), 2);
 }
+
+#[test]
+fn batch_with_an_unknown_outcome_is_not_resent_in_a_new_epoch() {
+    let now = Instant::now();
+    let mut queue = queue_of(1, now);
+    for (failure, given_up_count) in [(Failure::Unknown, 0), (Failure::SequenceLost, 1)] {
+        let batch = take(&mut queue);
+        fail(&mut queue, batch, failure, now);
+        assert_eq!(queue.recover().len(), given_up_count);
+    }
+}
