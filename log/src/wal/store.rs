@@ -144,9 +144,6 @@ pub struct Wal {
     wanted: bool,
     disk_full: bool,
     ticks: u64,
-    /// Bytes of batches since the last tick, and between the last two.
-    tick_size: u64,
-    last_tick_size: u64,
 }
 
 impl Item {
@@ -197,8 +194,6 @@ impl Wal {
             wanted: false,
             disk_full: false,
             ticks: 0,
-            tick_size: 0,
-            last_tick_size: 0,
         }
     }
 

@@ -55,13 +55,13 @@ impl Wal {
         let Some(file) = slot.file.clone() else { unreachable!("a prepared slot has a file") };
         let prepared_end = slot.prepared_end;
         self.place = Place { position: end, previous: crc, sequence: sequence + 1 };
-        self.note_frame(link, lines, batches_size);
+        self.note_frame(link, lines);
         let batches = bytes.slice(frame_start + batches_start(lines.len())..);
         self.in_flight = Some(InFlight { items, place, batches });
         WalRound { file, path, bytes, position: from, prepared_end }
     }
 
-    fn note_frame(&mut self, link: Link, lines: &[Line], batches_size: usize) {
+    fn note_frame(&mut self, link: Link, lines: &[Line]) {
         for line in lines {
             if let Kind::Batches { end, size, .. } = line.kind {
                 let first = Held { end, since: link.sequence, tick: self.ticks, size: 0 };
@@ -69,7 +69,6 @@ impl Wal {
                 *held = Held { since: held.since, size: held.size + u64::from(size), ..first };
             }
         }
-        self.tick_size += batches_size as u64;
         self.told_floor = self.floor;
         self.unconfirmed_since = (link.copies == 1).then_some(self.ticks);
         if !lines.is_empty() {

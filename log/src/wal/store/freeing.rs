@@ -1,26 +1,20 @@
 //! Scheduling of the segment syncs that make WAL files reusable.
 
-use std::ops::RangeInclusive;
-
 use super::{Held, Wal};
 use crate::key::PartitionKey;
 
 /// Idle ticks after which a partition's segments are synced even if the WAL has free space.
 const QUIET_TICKS: u64 = 5;
 
-/// Bytes of one partition after which its segments are synced. A device flushes in order, so the
-/// rounds would wait behind a larger sync. Under heavy load the number of syncs matters more.
-const SEGMENT_SYNC_SIZES: RangeInclusive<u64> = 256 << 10..=1 << 20;
-
-/// Within these bounds, the segments are synced about this often in a tick.
-const SEGMENT_SYNCS_PER_TICK: u64 = 32;
+/// A partition's segments are synced when this many of its bytes are only in the WAL. A device
+/// flushes in order, so WAL syncs would wait behind a larger sync.
+const SEGMENT_SYNC_SIZE: u64 = 1 << 20;
 
 impl Wal {
     /// Periodic maintenance: retries after a full disk, advances the floor, and schedules segment
     /// syncs for idle partitions.
     pub fn tick(&mut self) {
         self.ticks += 1;
-        self.last_tick_size = std::mem::take(&mut self.tick_size);
         self.disk_full = false;
         self.memory.tick();
         let needed = self.slots.iter().flat_map(|slot| slot.needed.values());
@@ -44,11 +38,8 @@ impl Wal {
 
     /// Requests a sync of a partition's segments as soon as it has enough to write.
     pub(super) fn sync_segments_if_due(&mut self, key: PartitionKey) {
-        let (least, most) = SEGMENT_SYNC_SIZES.into_inner();
-        let load = self.last_tick_size.max(self.tick_size);
-        let size = (load / SEGMENT_SYNCS_PER_TICK).clamp(least, most);
         if let Some(held) = self.slots[self.current].needed.get_mut(&key)
-            && held.size >= size.min(self.file_size / 4)
+            && held.size >= SEGMENT_SYNC_SIZE.min(self.file_size / 4)
         {
             held.size = 0;
             self.segment_syncs.begin([key].into_iter());
