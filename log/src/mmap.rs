@@ -1,14 +1,12 @@
 //! The workspace's only `unsafe` system calls: read-only file mappings, file leases, huge pages,
-//! writeback, and one allocator setting.
+//! and one allocator setting.
 #![expect(unsafe_code, reason = "mapping a file is unsafe by nature; all of it is in this module")]
 
-use std::fs;
-use std::io;
 use std::ops::Range;
 use std::os::fd::AsRawFd as _;
-use std::slice;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
+use std::{fs, io, slice};
 
 use bytes::Bytes;
 use memmap2::{Advice, MmapOptions, MmapRaw};
@@ -226,14 +224,6 @@ pub fn populate(bytes: &[u8]) -> bool {
     let status =
         unsafe { libc::madvise(start, bytes.len() + misaligned, libc::MADV_POPULATE_READ) };
     status == 0
-}
-
-/// Starts to write a range's dirty pages. Without a flag to wait, the call leaves the error of a
-/// lost write for the next sync to report.
-pub(crate) fn start_writeback(file: &fs::File, range: Range<u64>) {
-    let (start, size) = (range.start as _, range.end.saturating_sub(range.start) as _);
-    // SAFETY: the call takes only numbers, and the descriptor is open while `file` is borrowed.
-    unsafe { libc::sync_file_range(file.as_raw_fd(), start, size, libc::SYNC_FILE_RANGE_WRITE) };
 }
 
 /// Disables glibc's fast bins, so that small blocks are coalesced when they are freed. Otherwise

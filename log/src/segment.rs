@@ -13,6 +13,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
+pub(crate) use buffered_file::BufferedFile;
+use seal::Checked;
 use smallvec::SmallVec;
 
 use crate::batch::{Batch, HEADER_SIZE};
@@ -26,14 +28,11 @@ use crate::planted::{PlantedBug, is_planted};
 use crate::rewrite::patch;
 use crate::storage::{Access, File, Stay, Storage};
 
-pub(crate) use buffered_file::BufferedFile;
-use seal::Checked;
-
 /// Space is prepared in multiples of this many bytes.
 pub(crate) const PREPARE_UNIT: u64 = 4096;
 
 /// Bytes that a background job zeroes at a time while it holds the lock against the writer.
-pub(crate) const PREPARE_CHUNK_SIZE: u64 = 128 << 10;
+const PREPARE_CHUNK_SIZE: u64 = 128 << 10;
 
 /// Stale bytes after the end are zeroed in steps of this size, because each step needs a sync.
 const WIPE_SIZE: u64 = 256 << 10;
@@ -366,7 +365,7 @@ impl Segment {
         let opened = self.open(Access::ReadWrite)?;
         loop {
             let chunk = {
-                let preparing = lock(&self.preparing);
+                let _preparing = lock(&self.preparing);
                 let from = self.prepared_end();
                 if from >= target || self.is_sealed() {
                     return self.leave(&opened);
@@ -376,10 +375,6 @@ impl Segment {
                 opened.file.zero(chunk.clone())?;
                 if chunk.start >= self.stale_end.load(Ordering::Acquire) {
                     self.prepared_end.store(chunk.end, Ordering::Release);
-                    drop(preparing);
-                    if chunk.end - chunk.start == PREPARE_CHUNK_SIZE {
-                        opened.file.start_writeback(chunk);
-                    }
                     continue;
                 }
                 chunk

@@ -261,11 +261,9 @@ pub trait File: fmt::Debug + Send + Sync {
     /// Asks for the range to be read ahead, without waiting. A hint.
     fn prefetch(&self, range: Range<u64>);
 
-    /// Starts to write the range to the device, so that the next sync has less to wait for. It
-    /// makes nothing durable. A hint.
-    fn start_writeback(&self, range: Range<u64>) {
-        let _ = range;
-    }
+    /// Has no effect.
+    #[deprecated(note = "the log no longer calls it")]
+    fn start_writeback(&self, _range: Range<u64>) {}
 
     /// Drops clean cached pages of the range. Only a hint: the kernel keeps pages that are mapped,
     /// and large folios that reach beyond the range.

@@ -20,7 +20,7 @@ use crate::chaos::scrape::until;
 use crate::chaos::variable;
 use crate::support::random::seeded_random;
 
-/// A busy log zero-fills its segment in aligned chunks of this size.
+/// A busy log zero-fills its segment in chunks of this size.
 const CHUNK_SIZE: usize = 128 << 10;
 
 const SEGMENT_SIZE: usize = 1 << 20;
@@ -86,7 +86,7 @@ fn has_zero_filled_chunk(data_dir: &Path) -> bool {
     segments.any(|path| {
         let is_growing = fs::metadata(&path).is_ok_and(|it| it.len() < SEGMENT_SIZE as u64);
         let bytes = if is_growing { fs::read(path).unwrap_or_default() } else { Vec::new() };
-        bytes.len().is_multiple_of(CHUNK_SIZE) && bytes.ends_with(&[0; CHUNK_SIZE])
+        bytes.ends_with(&[0; CHUNK_SIZE])
     })
 }
 

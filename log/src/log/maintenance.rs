@@ -11,8 +11,7 @@ use crate::log::syncing::Covered;
 use crate::log::{Loan, Log};
 use crate::log_error::{LogError, LogResult};
 use crate::mutex::lock_for_sync;
-use crate::segment::seal;
-use crate::segment::{PREPARE_CHUNK_SIZE, PREPARE_UNIT, Segment};
+use crate::segment::{PREPARE_UNIT, Segment, seal};
 use crate::snapshots::{self, NewSnapshot};
 
 /// A snapshot of the producer states is taken after this many bytes of batches, so that a restart
@@ -57,8 +56,6 @@ pub(crate) struct Maintenance {
     /// Bytes appended since a sync was polled. `sync_size` is the moving average per sync.
     unsynced_size: u64,
     sync_size: u64,
-    /// A sync has ended since the last append.
-    is_after_sync: bool,
     /// The time at the last tick.
     now_ms: u64,
     /// Base offset of the active segment, and the time at the tick that first saw batches in it.
@@ -97,7 +94,6 @@ impl Default for Maintenance {
             prepared_since_tick: false,
             unsynced_size: 0,
             sync_size: 0,
-            is_after_sync: false,
             now_ms: 0,
             begun: None,
             roll_wanted: false,
@@ -135,18 +131,11 @@ impl Maintenance {
     pub(crate) fn note_appended(&mut self, size: u64) {
         self.appended_since_snapshot += size;
         self.unsynced_size += size;
-        self.is_after_sync = false;
     }
 
     /// Updates the average sync size when a sync starts.
     pub(crate) fn note_sync(&mut self) {
         self.sync_size = (3 * self.sync_size + std::mem::take(&mut self.unsynced_size)) / 4;
-    }
-
-    /// A sync is done.
-    pub(crate) fn note_synced(&mut self, used_wal: bool) {
-        self.used_wal = used_wal;
-        self.is_after_sync = true;
     }
 
     /// Discards the pending segment sync, whose end offset a truncation has invalidated.
@@ -198,13 +187,6 @@ impl Maintenance {
 
 fn max_step(config: &LogConfig) -> u32 {
     config.prepare_max_size.min(config.segment_size.get())
-}
-
-/// The unit in which a busy log prepares space. It shrinks with the configuration, so that the
-/// small segments of the simulator take the same path.
-fn chunk_size(config: &LogConfig) -> u64 {
-    let half = u64::from(max_step(config)) / 2;
-    (half - half % PREPARE_UNIT).clamp(PREPARE_UNIT, PREPARE_CHUNK_SIZE)
 }
 
 impl Log {
@@ -481,17 +463,10 @@ impl Log {
         if prepared_end.saturating_sub(size) >= step / 2 || prepared_end >= limit {
             return None;
         }
-        // A busy log prepares whole chunks, which the page cache keeps in one piece. It does so
-        // when a sync has ended: the device can then write them before the producer sends more.
-        let chunk_size = chunk_size(&self.config);
-        let is_busy = step >= 2 * chunk_size;
-        if is_busy && !maintenance.is_after_sync && !self.syncs.is_empty() {
-            return None;
-        }
         maintenance.prepared_since_tick = true;
         maintenance.double_step(&self.config);
         let end = (size + u64::from(maintenance.step)).next_multiple_of(PREPARE_UNIT);
-        let target = (if is_busy { end - end % chunk_size } else { end }).min(limit);
+        let target = end.min(limit);
         let work = Work::Prepare { segment: self.active.clone(), target };
         Some(work)
     }

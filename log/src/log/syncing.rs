@@ -180,7 +180,7 @@ impl Log {
         }
         assert!(sync.end >= self.durable_end && sync.end <= self.end(), "sync end out of range");
         self.durable_end = sync.end;
-        self.maintenance.note_synced(via_wal);
+        self.maintenance.used_wal = via_wal;
         if via_wal {
             self.wal_end = sync.end;
         } else {

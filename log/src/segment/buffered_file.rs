@@ -157,10 +157,6 @@ impl File for BufferedFile {
         self.file.prefetch(self.before_buffer(range));
     }
 
-    fn start_writeback(&self, range: Range<u64>) {
-        self.file.start_writeback(range);
-    }
-
     fn evict(&self, range: Range<u64>) {
         self.file.evict(range);
     }

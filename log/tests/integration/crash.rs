@@ -420,31 +420,6 @@ fn space_is_prepared_ahead_in_growing_steps() {
 }
 
 #[test]
-fn a_busy_log_prepares_whole_chunks_when_a_sync_has_ended() {
-    let memory = MemoryStorage::new(1);
-    memory.create_dir(DIR.as_ref()).expect("created");
-    let storage: Arc<dyn Storage> = Arc::new(memory.clone());
-    let mut log = Log::create(storage, DIR.as_ref(), LogConfig::default()).expect("created");
-    let path = Path::new(DIR).join("00000000000000000000.log");
-    let file_size = || memory.content(&path).expect("read").len();
-    log.append(&[batch(0, 1)]).expect("appended");
-    let mut job = log.poll_sync().expect("a sync");
-    // A sync is in flight whenever the background is polled.
-    for offset in 1..100 {
-        let before = file_size();
-        log.append(&[BatchSpec::new(offset, 1).leader_epoch(1).body(vec![7; 10_000]).batch()])
-            .expect("appended");
-        run_background(&mut log);
-        if offset > 40 {
-            assert_eq!((file_size(), before % (128 << 10)), (before, 0));
-        }
-        log.handle_synced(job.run()).expect("synced");
-        job = log.poll_sync().expect("a sync");
-        run_background(&mut log);
-    }
-}
-
-#[test]
 fn nothing_is_prepared_for_a_log_whose_syncs_are_large() {
     let memory = MemoryStorage::new(1);
     memory.create_dir(DIR.as_ref()).expect("created");

@@ -133,7 +133,6 @@ fn hints_never_change_what_is_read() {
     let file = OsStorage.create_file(&path).unwrap();
     file.zero(0..1 << 20).unwrap();
     write(&*file, 4096, b"kept");
-    file.start_writeback(0..2 << 20);
     file.sync().unwrap();
     assert!(file.is_resident(0..1 << 20), "just written");
     file.release(8192..1 << 20);
