@@ -417,13 +417,16 @@ impl LogView {
                 if segment.base() >= end {
                     break;
                 }
-                if segment.end() <= end {
+                let start = self.start();
+                if segment.base() >= start && segment.end() <= end {
                     greatest = greatest.max(segment.max_timestamp());
                     continue;
                 }
-                let before = segment.index.find_offset(end - 1);
-                greatest = greatest.max(before.map_or(-1, |e| e.max_timestamp_before));
-                let mut reader = Reader::at(segment, end - 1)?;
+                // The index's timestamps include those of trimmed batches.
+                let entry = segment.index.find_offset(end - 1).filter(|_| segment.base() >= start);
+                greatest = greatest.max(entry.map_or(-1, |it| it.max_timestamp_before));
+                let from = segment.base() + entry.map_or(0, |it| u64::from(it.offset_delta));
+                let mut reader = Reader::at(segment, from.max(start))?;
                 while let Next::Batch(header) = reader.next(end)? {
                     greatest = greatest.max(header.max_timestamp());
                     reader.skip(&header);

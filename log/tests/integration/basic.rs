@@ -267,6 +267,23 @@ fn timestamps_are_found_through_the_index() {
 }
 
 #[test]
+fn max_timestamp_covers_exactly_the_batches_between_start_and_end() {
+    let (_bench, mut log) = bench();
+    let time = |offset: u64| (offset * 37 % 41) as i64;
+    for i in 0..40 {
+        log.append(&[BatchSpec::new(i, 1).timestamp(time(i)).batch()]).expect("appended");
+    }
+    sync(&mut log);
+    for start in 0..40 {
+        log.trim(start).expect("trimmed");
+        for end in start..=40 {
+            let found = log.view().max_timestamp(end).expect("searched");
+            assert_eq!(found, (start..end).map(time).max(), "{start}..{end}");
+        }
+    }
+}
+
+#[test]
 fn retention_by_age_drops_expired_segments_even_the_active_one() {
     let (bench, mut log) = bench();
     fill(&mut log, 40);
