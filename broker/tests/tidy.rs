@@ -209,7 +209,7 @@ const MODULES: [(&str, &[&str]); 4] = [
     (
         "log/src/",
         &[
-            "waiting",
+            "waiting write_policy",
             "batch config error fields file_names identity index_block key mmap mutex planted sync",
             "log_error pieces random storage transactions",
             "idle_files",

@@ -66,6 +66,10 @@ pub mod view;
 pub mod waiting;
 pub mod wal;
 mod walk;
+mod write_policy;
+
+pub use synod_batch as batch;
+pub use synod_batch::{Batch, BatchError, BatchHeader, Marker};
 
 pub use crate::compaction::Compaction;
 pub use crate::config::LogConfig;
@@ -92,5 +96,3 @@ pub use crate::sync::{JobPanicked, JobReport, SyncPool};
 pub use crate::transactions::{AbortedTransaction, LastMarker, Transactions};
 pub use crate::view::{LogView, Slice};
 pub use crate::wal::{Wal, WalError};
-pub use synod_batch as batch;
-pub use synod_batch::{Batch, BatchError, BatchHeader, Marker};

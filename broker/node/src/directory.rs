@@ -8,6 +8,7 @@ use synod_log::key::PartitionKey;
 
 use crate::metadata::{TopicId, TopicMap};
 use crate::partition::{ChangedTopics, PartitionView};
+pub use crate::write_policy::{PARTITIONS_PER_SHARD, shard_of};
 
 /// The partitions of one topic that are hosted here, sorted by index.
 type Hosted = Vec<(u32, Arc<PartitionView>)>;
@@ -81,18 +82,4 @@ impl Directory {
 
 fn position(hosted: &Hosted, index: u32) -> Result<usize, usize> {
     hosted.binary_search_by_key(&index, |(index, _)| *index)
-}
-
-/// How many partitions of a topic each shard of one half gets before the other half is used. One
-/// WAL frame holds about what a Java producer has in flight to that many.
-pub const PARTITIONS_PER_SHARD: usize = 16;
-
-/// The shard that owns a partition. A request takes a sync on every shard that it reaches, so a
-/// small topic uses only half of the shards. Each topic begins at a shard of its own.
-pub fn shard_of(key: PartitionKey, shard_count: usize) -> usize {
-    let topic =
-        key.topic.iter().fold(0usize, |sum, &byte| sum.wrapping_mul(31) + usize::from(byte));
-    let (half, partition) = (shard_count.div_ceil(2), key.partition as usize);
-    let first = partition / (half * PARTITIONS_PER_SHARD) * half;
-    (topic % shard_count + first + partition % half) % shard_count
 }

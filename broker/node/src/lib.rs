@@ -62,3 +62,4 @@ pub mod state_log;
 pub mod text;
 pub mod topic_metrics;
 pub mod transactions;
+mod write_policy;

@@ -69,15 +69,6 @@ pub(crate) const LONG_TURN: Duration = Duration::from_millis(1);
 /// How long a stopping broker waits for connections and shards before it exits anyway.
 pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A sync may run on the shard's own thread if recent syncs took at most this long.
-pub(crate) const QUICK_SYNC: Duration = Duration::from_micros(300);
-
-/// If no sync is quicker than this, the syncs of a log may overlap.
-pub(crate) const SLOW_SYNC: Duration = Duration::from_millis(1);
-
-/// Most unsynced bytes for a sync that runs on the shard's own thread.
-pub(crate) const QUICK_SYNC_SIZE: usize = 128 << 10;
-
 const _: () = assert!(SHARD_TURN <= SHARD_INBOX);
 const _: () = assert!(WRITE_SLICES <= 1024);
 

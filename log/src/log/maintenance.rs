@@ -13,26 +13,7 @@ use crate::log_error::{LogError, LogResult};
 use crate::mutex::lock_for_sync;
 use crate::segment::{PREPARE_UNIT, Segment, seal};
 use crate::snapshots::{self, NewSnapshot};
-
-/// A snapshot of the producer states is taken after this many bytes of batches, so that a restart
-/// scans little more than this.
-const SNAPSHOT_INTERVAL_SIZE: u64 = 4 << 20;
-/// The snapshot interval is at least this many times the estimated snapshot size.
-const SNAPSHOT_COST_FACTOR: u64 = 32;
-/// The interval for further snapshots before the next tick. Each one creates and deletes a file.
-const BUSY_SNAPSHOT_INTERVAL_SIZE: u64 = 16 << 20;
-/// Approximate snapshot size per producer, in bytes.
-const SNAPSHOT_PRODUCER_SIZE: u64 = 160;
-
-/// Sync size in bytes from which zero-filling ahead costs more than it saves: it spares each sync a
-/// file size update, but doubles the bytes written.
-const BULK_SYNC_SIZE: u64 = 64 << 10;
-/// The same without a WAL, which is turned off to save writes: a full batch of the Java client.
-const BULK_SYNC_SIZE_WITHOUT_WAL: u64 = 15 << 10;
-
-/// Unit in bytes in which a log without readers is evicted from the page cache; less for small
-/// segments. The newest unit stays cached for a reader that is slightly behind.
-const EVICTION_SIZE: u64 = 8 << 20;
+use crate::write_policy::{self, Preallocation};
 
 /// The state of a log's background jobs: pending, in flight or deferred.
 #[derive(Debug)]
@@ -152,11 +133,9 @@ impl Maintenance {
         }
     }
 
-    /// Allocation unit for a log that uses the WAL. Allocating writes no zeros, so a busy log can
-    /// allocate further ahead.
+    /// Behind the WAL, space is reserved up to multiples of this.
     pub(crate) fn allocation_step(&self) -> u64 {
-        let step = u64::from(self.step).next_multiple_of(PREPARE_UNIT);
-        if step < BULK_SYNC_SIZE { step } else { 4 * step }
+        write_policy::reserve_step(u64::from(self.step).next_multiple_of(PREPARE_UNIT))
     }
 
     fn double_step(&mut self, config: &LogConfig) {
@@ -373,8 +352,7 @@ impl Log {
 
     fn next_eviction(&mut self) -> Option<Work> {
         let size = self.active.synced_size();
-        let piece = EVICTION_SIZE.min(u64::from(self.config.segment_size.get()) / 8).max(1);
-        let end = size.saturating_sub(piece) / piece * piece;
+        let end = write_policy::eviction_end(size, self.config.segment_size.get().into());
         // Skip a corrupt log: until it is repaired, each job would find the same corruption.
         if self.maintenance.has_readers
             || !self.corrupt.is_empty()
@@ -447,11 +425,10 @@ impl Log {
         let size = self.active.size();
         let maintenance = &mut self.maintenance;
         let has_wal = self.config.carry_max_size > 0;
-        let bulk_size = if has_wal { BULK_SYNC_SIZE } else { BULK_SYNC_SIZE_WITHOUT_WAL };
-        let bulk = maintenance.sync_size >= bulk_size;
+        let preallocation =
+            write_policy::preallocation(has_wal, maintenance.used_wal, maintenance.sync_size);
         if size == 0
-            || bulk
-            || maintenance.used_wal
+            || preallocation != Preallocation::ZeroFill
             || maintenance.short
             || !maintenance.is_idle(WorkKind::Prepare)
         {
@@ -508,16 +485,15 @@ impl Log {
 
     fn next_snapshot(&mut self) -> Option<Work> {
         let maintenance = &self.maintenance;
-        let interval = match maintenance.snapshot_since_tick {
-            true => BUSY_SNAPSHOT_INTERVAL_SIZE,
-            false => SNAPSHOT_INTERVAL_SIZE,
-        };
-        let size = || {
-            self.producers.len() as u64 * SNAPSHOT_PRODUCER_SIZE
-                + self.shared.transactions().encoded_size() as u64
+        let interval = write_policy::snapshot_interval(maintenance.snapshot_since_tick);
+        let cost = || {
+            write_policy::snapshot_cost(
+                self.producers.len(),
+                self.shared.transactions().encoded_size(),
+            )
         };
         let appended = maintenance.appended_since_snapshot;
-        let due = appended >= interval && appended >= size() * SNAPSHOT_COST_FACTOR;
+        let due = appended >= interval && appended >= cost();
         if !(due || maintenance.snapshot_wanted)
             || maintenance.short
             || !maintenance.is_idle(WorkKind::Snapshot)

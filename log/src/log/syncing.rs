@@ -8,9 +8,7 @@ use crate::log::unsynced::Unsynced;
 use crate::log_error::{LogError, LogResult};
 use crate::segment::Segment;
 use crate::storage::Access;
-
-/// Maximum number of syncs in flight for one log.
-const MOST_SYNCS: usize = 4;
+use crate::write_policy::MOST_SYNCS;
 
 /// A sync job whose result has not been applied yet.
 #[derive(Debug)]

@@ -36,9 +36,10 @@ use std::ops::{Deref, Range};
 
 use bytes::BufMut as _;
 
-use super::parity::{self, BLOCK_SIZE};
+use super::parity;
 use crate::journal::{take, take_key, take_u32, take_u64};
 use crate::key::PartitionKey;
+use crate::write_policy::BLOCK_SIZE;
 
 /// The format that this build writes, and the newest that it reads.
 pub(super) const FORMAT: u32 = 2;

@@ -9,13 +9,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 
-use super::parity::BLOCK_SIZE;
-use super::round::MIN_DIRECT_SIZE;
 use crate::mmap::HugePage;
-
-/// Ticks after which a huge page that got no frame is given back to the system. To get a new one
-/// can take the shard a millisecond or more.
-const UNUSED_TICKS: u32 = 60;
+use crate::write_policy::{BLOCK_SIZE, FrameWrite, UNUSED_TICKS, frame_write};
 
 /// The memory of one WAL's frames.
 #[derive(Debug)]
@@ -42,7 +37,7 @@ impl FrameMemory {
     /// Passes at least `most` bytes, not necessarily zeroed, to `write`, and returns as many as it
     /// reports written. They are block-aligned if `most` is large enough for a direct write.
     pub(super) fn fill(&mut self, most: usize, write: impl FnOnce(&mut [u8]) -> usize) -> Bytes {
-        let is_large = most >= MIN_DIRECT_SIZE;
+        let is_large = frame_write(most) == FrameWrite::Direct;
         self.is_last_in_page = is_large && self.find_page(most).is_some();
         if let Some((page, unused_ticks)) = self.pages.last_mut().filter(|_| self.is_last_in_page) {
             *unused_ticks = 0;
@@ -106,6 +101,7 @@ impl Drop for Allocation {
 mod tests {
     use super::*;
     use crate::random::Random;
+    use crate::write_policy::MIN_DIRECT_SIZE;
 
     fn frame(memory: &mut FrameMemory, size: usize, byte: u8) -> Bytes {
         memory.fill(size + 100, |out| {

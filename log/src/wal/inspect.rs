@@ -7,10 +7,11 @@ use std::path::{Path, PathBuf};
 use super::frame::{
     FRAMES_START, Frame, Header, HeaderFound, Kind, SECTOR_SIZE, Seal, Summary, padded_end,
 };
-use super::parity::{self, BLOCK_SIZE};
+use super::parity;
 use super::replay::file_pairs;
 use crate::key::PartitionKey;
 use crate::storage::{Storage, read_file};
+use crate::write_policy::BLOCK_SIZE;
 
 /// A frame, or the header of a file, as it lies on the disk.
 #[derive(Clone, Debug, PartialEq, Eq)]

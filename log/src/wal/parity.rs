@@ -7,9 +7,7 @@
 
 use bytes::BufMut as _;
 
-/// Size of the parity, and of the aligned blocks of the file that it can repair: what a file system
-/// or a device loses at once.
-pub(super) const BLOCK_SIZE: usize = 4096;
+use crate::write_policy::BLOCK_SIZE;
 
 /// Writes the parity of a frame to the start of `out`.
 pub(super) fn write(mut out: &mut [u8], frame: &[u8]) {

@@ -21,9 +21,9 @@ use super::frame::{
     FORMAT, FRAMES_START, Frame, Header, HeaderFound, Kind, Line, MAX_BATCHES_SIZE,
     MAX_ENTRY_COUNT, Seal, Summary, most_size,
 };
-use super::parity::BLOCK_SIZE;
 use crate::key::PartitionKey;
 use crate::planted::{PlantedBug, is_planted};
+use crate::write_policy::BLOCK_SIZE;
 
 /// Batches that were appended to the WAL together.
 #[derive(Clone, Debug, PartialEq, Eq)]

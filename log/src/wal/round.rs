@@ -7,12 +7,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::parity::BLOCK_SIZE;
 use crate::log_error::{LogError, LogResult};
 use crate::storage::{Access, File, Storage, ZEROS};
-
-/// From this size on, a frame takes less CPU time if it bypasses the page cache.
-pub(super) const MIN_DIRECT_SIZE: usize = 32 << 10;
+use crate::write_policy::{BLOCK_SIZE, FrameWrite, frame_write};
 
 /// One frame, whose write and sync make everything in it durable. Blocks; the result goes back to
 /// [`Wal::handle_done`](super::Wal::handle_done).
@@ -41,7 +38,7 @@ impl WalRound {
     }
 
     fn write(&self) -> io::Result<()> {
-        if self.bytes.len() >= MIN_DIRECT_SIZE {
+        if frame_write(self.bytes.len()) == FrameWrite::Direct {
             return self.file.write_direct(&self.bytes, self.position);
         }
         // An earlier direct write has dropped the cached pages, and the system would read a block

@@ -4,12 +4,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use crate::key::PartitionKey;
-
-/// One log is synced at a time, and two while more than this many wait.
-const BACKLOG: usize = 16;
-
-/// Number of synced logs at which their marks are journaled even though the run has not ended.
-const MARK_GROUP: usize = 16;
+use crate::write_policy::{MARK_GROUP, concurrent_segment_syncs};
 
 /// Runs of segment syncs: each syncs its logs first, then has all their marks journaled together.
 #[derive(Debug, Default)]
@@ -33,7 +28,7 @@ impl SegmentSyncs {
 
     /// The next partition, unless enough are in flight.
     pub(super) fn poll(&mut self) -> Option<PartitionKey> {
-        if self.in_progress.len() > usize::from(self.waiting.len() > BACKLOG) {
+        if self.in_progress.len() >= concurrent_segment_syncs(self.waiting.len()) {
             return None;
         }
         let key = self.waiting.pop_front()?;

@@ -12,7 +12,6 @@ use super::error::WalError;
 use super::frame::{
     FRAMES_START, Frame, Header, Kind, Line, Link, SECTOR_SIZE, Seal, encode_frame, most_size,
 };
-use super::parity::BLOCK_SIZE;
 use super::recover::{Content, Pieces, recover};
 use super::round::WalDone;
 use super::store::{MIN_FILE_SIZE, Wal, WalOutcome};
@@ -24,6 +23,7 @@ use crate::log::Log;
 use crate::log_error::LogError;
 use crate::memory::MemoryStorage;
 use crate::storage::Storage;
+use crate::write_policy::BLOCK_SIZE;
 
 fn key(partition: u32) -> PartitionKey {
     PartitionKey { topic: [7; 16], partition }

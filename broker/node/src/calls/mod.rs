@@ -27,26 +27,26 @@ use std::fmt;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use bytes::Bytes;
-use synod_log::key::PartitionKey;
-use synod_paxos::NodeId;
-
-use crate::config::Config;
-use crate::directory::{Directory, shard_of};
-use crate::messages::ControlMessage;
-use crate::metadata::{BrokerId, IncarnationId, MetadataImage, TopicId};
-use crate::partition::{AppendRequest, MemoryShare, Partition, PartitionView};
-use crate::reply::Reply;
-use crate::state_log::Request;
-
 pub use append::Append;
+use bytes::Bytes;
 pub use caller::{Caller, Port};
 pub use controller::internal_topic;
 use inbox::Queue;
 pub use inbox::{Inbox, Job, ServiceId, Task};
 pub use pending::Target;
 use pending::{Pending, Response};
+use synod_log::key::PartitionKey;
+use synod_paxos::NodeId;
 pub use typed::Call;
+
+use crate::config::Config;
+use crate::directory::Directory;
+use crate::messages::ControlMessage;
+use crate::metadata::{BrokerId, IncarnationId, MetadataImage, TopicId};
+use crate::partition::{AppendRequest, MemoryShare, Partition, PartitionView};
+use crate::reply::Reply;
+use crate::state_log::Request;
+use crate::write_policy::shard_of;
 
 /// Longest time for which another broker's request counts against the memory budget.
 const SHARE_HELD_MS: u64 = 5000;

@@ -47,26 +47,6 @@ mod work;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use synod_log::data_dir::DataDir;
-use synod_log::journal::{JournalError, JournalRecord, PartitionDurable};
-use synod_log::key::PartitionKey;
-use synod_log::wal::Wal;
-use synod_paxos::ReplicaConfig;
-
-use crate::attached::{AttachedKind, Attachments};
-use crate::calls::{Calls, Inbox, Port};
-use crate::config::Config;
-use crate::directory::Directory;
-pub use crate::directory::{PARTITIONS_PER_SHARD, shard_of};
-use crate::host::{Hosts, Kind};
-use crate::kafka_config::SharedConfigs;
-use crate::memory::Budget;
-use crate::metadata::{BrokerId, IncarnationId, named};
-use crate::metadata_quorum::{Control, METADATA_KEY};
-use crate::partition::{Effects, Partition, PartitionError, Produced};
-use crate::state_log::Now;
-use crate::topic_metrics::TopicsMetrics;
-
 pub use compaction::CompactionTurn;
 use compaction::Compactor;
 pub use copying::CopyBudgets;
@@ -75,9 +55,28 @@ pub use outputs::Outputs;
 use partitions::Partitions;
 use reconcile::Reconciler;
 pub use requests::ShardRequest;
+use synod_log::data_dir::DataDir;
+use synod_log::journal::{JournalError, JournalRecord, PartitionDurable};
+use synod_log::key::PartitionKey;
+use synod_log::wal::Wal;
+use synod_paxos::ReplicaConfig;
 use ticks::Clock;
 use unwritten::Unwritten;
 pub use work::{Done, Sync, Work, purge_deleted};
+
+use crate::attached::{AttachedKind, Attachments};
+use crate::calls::{Calls, Inbox, Port};
+use crate::config::Config;
+use crate::directory::Directory;
+use crate::host::{Hosts, Kind};
+use crate::kafka_config::SharedConfigs;
+use crate::memory::Budget;
+use crate::metadata::{BrokerId, IncarnationId, named};
+use crate::metadata_quorum::{Control, METADATA_KEY};
+use crate::partition::{Effects, Partition, PartitionError, Produced};
+use crate::state_log::Now;
+use crate::topic_metrics::TopicsMetrics;
+pub use crate::write_policy::{PARTITIONS_PER_SHARD, shard_of};
 
 /// The arguments of [`Shard::new`].
 #[derive(Debug)]

@@ -10,9 +10,9 @@ use synod_log::key::PartitionKey;
 use synod_log::wal::{WalDone, WalOutcome};
 
 use super::{Shard, Sync, Work};
-use crate::limits::{WAL_APPEND_MAX_SIZE, WAL_WAIT_MIN_SIZE};
 use crate::metadata_quorum::METADATA_KEY;
 use crate::partition::PartitionError;
+use crate::write_policy::{SyncTarget, may_overlap, sync_target};
 
 impl Shard {
     /// Invalidates the WAL entries that must not be replayed. Completes immediately for a partition
@@ -33,8 +33,7 @@ impl Shard {
         let several = self.configs.wal_for_single_appends || small + self.wal.waiting_count() > 1;
         let is_busy = self.wal.has_round_in_flight();
         let via_wal = |(_, job): &mut (PartitionKey, SyncJob)| {
-            let waits = is_busy && job.size() >= WAL_WAIT_MIN_SIZE;
-            job.is_wal_eligible() && (several || waits || job.is_sole_copy())
+            sync_target(job, several, is_busy) == SyncTarget::Wal
         };
         for (key, job) in jobs.extract_if(.., via_wal) {
             self.overlapped.take_if(|it| *it == key);
@@ -45,8 +44,7 @@ impl Shard {
         syncs.extend(self.wal.poll_round().map(Sync::Round));
         jobs.append(&mut self.wal.take_refused());
         if let [(key, job)] = &jobs[..] {
-            let is_small = job.size() <= WAL_APPEND_MAX_SIZE as usize;
-            self.overlapped = (self.has_slow_syncs && is_small).then_some(*key);
+            self.overlapped = may_overlap(job, self.has_slow_syncs).then_some(*key);
         }
         syncs.extend(jobs.drain(..).map(|(key, job)| Sync::Log(key, job)));
         self.outputs.work.extend(self.wal.poll_preparation().map(Work::Prepare));

@@ -6,8 +6,8 @@ use crate::wal::frame::{
     FRAMES_START, Header, Kind, Line, Link, Seal, batches_start, encode_frame, most_size,
     padded_end,
 };
-use crate::wal::parity::BLOCK_SIZE;
 use crate::wal::round::WalRound;
+use crate::write_policy::{self, BLOCK_SIZE, Redundancy};
 
 impl Wal {
     pub(super) fn encode(
@@ -17,7 +17,9 @@ impl Wal {
         batches_size: usize,
     ) -> WalRound {
         assert_eq!(items.len(), lines.len(), "every item has its line");
-        let (copies, has_parity) = protection(&items, batches_size);
+        let redundancy = redundancy(&items, batches_size);
+        let copies = if redundancy == Redundancy::SecondCopy { 2 } else { 1 };
+        let has_parity = redundancy == Redundancy::Parity;
         let slot = &mut self.slots[self.current];
         slot.generation = slot.generation.max(1);
         let seal = Seal { salt: self.salt, generation: slot.generation };
@@ -77,18 +79,15 @@ impl Wal {
     }
 }
 
-/// How many copies a frame gets, and whether it gets parity. Without either, corruption of the
-/// last frame looks like a torn write, which is harmless only if other brokers have its
-/// batches.
-fn protection(items: &[Item], batches_size: usize) -> (usize, bool) {
+/// Empty frames, invalidations and metadata always get a second copy.
+fn redundancy(items: &[Item], batches_size: usize) -> Redundancy {
     let needs_two_copies = |item: &Item| match item {
         Item::Append(_, job) => job.small.as_ref().is_some_and(|it| it.needs_two_copies),
         Item::Invalidation(_) => true,
     };
     if items.is_empty() || items.iter().any(needs_two_copies) {
-        return (2, false);
+        return Redundancy::SecondCopy;
     }
     let has_sole = items.iter().any(|it| matches!(it, Item::Append(_, job) if job.is_sole_copy()));
-    // From one block on, parity is smaller than a second copy, and no block has both summaries.
-    if has_sole && batches_size < BLOCK_SIZE { (2, false) } else { (1, has_sole) }
+    write_policy::redundancy(has_sole, batches_size)
 }

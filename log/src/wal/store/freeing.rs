@@ -2,13 +2,7 @@
 
 use super::{Held, Wal};
 use crate::key::PartitionKey;
-
-/// Idle ticks after which a partition's segments are synced even if the WAL has free space.
-const QUIET_TICKS: u64 = 5;
-
-/// A partition's segments are synced when this many of its bytes are only in the WAL. A device
-/// flushes in order, so WAL syncs would wait behind a larger sync.
-const SEGMENT_SYNC_SIZE: u64 = 1 << 20;
+use crate::write_policy::{QUIET_TICKS, SEGMENT_SYNC_SIZE};
 
 impl Wal {
     /// Periodic maintenance: retries after a full disk, advances the floor, and schedules segment

@@ -4,7 +4,7 @@ use super::*;
 use crate::mmap::HugePage;
 use crate::random::Random;
 use crate::wal::WalRound;
-use crate::wal::round::MIN_DIRECT_SIZE;
+use crate::write_policy::MIN_DIRECT_SIZE;
 
 struct Lab {
     disk: MemoryStorage,

@@ -10,6 +10,7 @@ use super::change::{Change, ChangeDone, ChangeJob, JobResult};
 use super::writes::{Cut, Write};
 use crate::metadata::{BrokerId, named};
 use crate::partition::{Effects, EndReason, Partition, PartitionError};
+use crate::write_policy::{BatchWrite, batch_write, piece_size};
 
 impl Partition {
     /// Handles the result of a sync.
@@ -140,15 +141,13 @@ impl Partition {
 
     /// Whether a batch is large enough (over 1 MiB) to be written over several turns.
     pub(crate) fn is_large(&self, batch: &Batch) -> bool {
-        batch.body().len() as u64 > self.replica.config().message_size / 4
+        batch_write(batch.body().len(), self.replica.config().message_size) == BatchWrite::InPieces
     }
 
     /// Writes one piece of the next batch to be appended. Returns false while more than one piece
     /// remains.
     pub(crate) fn stage(&mut self, batch: &Batch) -> Result<bool, PartitionError> {
-        // 256 KiB takes under a millisecond, even if the kernel has to allocate pages for it.
-        let piece_size = self.replica.config().message_size / 16;
-        match self.log.stage(batch, usize::try_from(piece_size).unwrap_or(usize::MAX)) {
+        match self.log.stage(batch, piece_size(self.replica.config().message_size)) {
             // The append will hit the same error and report it.
             Err(LogError::Shortage { .. } | LogError::Faulty(_)) => Ok(true),
             staged => Ok(staged?),

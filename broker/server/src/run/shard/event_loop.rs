@@ -247,7 +247,7 @@ impl EventLoop {
         match event {
             Event::Synced(report) => {
                 self.syncs.note(report.took);
-                self.shard.set_has_slow_syncs(self.syncs.are_slow());
+                self.shard.set_has_slow_syncs(self.syncs.times.are_slow());
                 self.broker.metrics().syncs.record(report.took);
                 self.shard.handle_done(report.result?)
             }

@@ -6,6 +6,7 @@ mod events;
 mod kinds;
 mod syncs;
 mod thread;
+mod write_policy;
 
 pub(super) use control::{ControlParts, ControlQueues};
 pub(super) use event_loop::EventLoopParts;

@@ -1,0 +1,109 @@
+//! Decides whether a sync runs in the thread pool or inline, on the shard's thread.
+//!
+//! Using the pool costs two wake-ups of idle cores, about as long as the sync itself takes on a
+//! fast disk. So a turn's only sync runs inline if it is small, recent syncs were fast and
+//! infrequent, and no other work is pending. If requests arrive as fast as syncs complete, an
+//! inline sync would delay them. The pool then lets their validation and copying overlap with the
+//! sync.
+
+use std::time::{Duration, Instant};
+
+/// A sync may run on the shard's own thread if recent syncs took at most this long.
+const QUICK_SYNC: Duration = Duration::from_micros(300);
+
+/// Most unsynced bytes for a sync that runs on the shard's own thread.
+const QUICK_SYNC_SIZE: usize = 128 << 10;
+
+/// If no sync is quicker than this, the syncs of a log may overlap.
+const SLOW_SYNC: Duration = Duration::from_millis(1);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SyncThread {
+    Shard,
+    Pool,
+}
+
+/// The duration and frequency of a shard's recent syncs.
+#[derive(Debug, Default)]
+pub(super) struct SyncTimes {
+    /// Moving average of the sync duration; `None` before the first sync.
+    recent: Option<Duration>,
+    /// Duration of the fastest recent syncs, which depends little on load.
+    quickest: Option<Duration>,
+    /// When a sync was last requested.
+    asked: Option<Instant>,
+}
+
+impl SyncTimes {
+    /// Chooses the thread for a turn's syncs. `is_alone`: there is one, and none is in flight.
+    pub(super) fn choose(&mut self, is_alone: bool, size: usize, now: Instant) -> SyncThread {
+        match self.are_rare(now) && is_alone && self.are_quick() && size <= QUICK_SYNC_SIZE {
+            true => SyncThread::Shard,
+            false => SyncThread::Pool,
+        }
+    }
+
+    /// Records a sync's duration. One slow sync disables inline syncs, and several fast ones enable
+    /// them again.
+    pub(super) fn note(&mut self, took: Duration) {
+        self.recent = Some(self.recent.map_or(took, |recent| (recent * 3 + took) / 4));
+        self.quickest = Some(self.quickest.map_or(took, |it| took.min(it + it / 64)));
+    }
+
+    /// Whether even the fastest recent syncs took at least [`SLOW_SYNC`].
+    pub(super) fn are_slow(&self) -> bool {
+        self.quickest.is_some_and(|quickest| quickest >= SLOW_SYNC)
+    }
+
+    fn are_quick(&self) -> bool {
+        self.recent.is_some_and(|recent| recent <= QUICK_SYNC)
+    }
+
+    /// Records a sync request. Returns whether requests are so infrequent that usually no sync is
+    /// in flight.
+    fn are_rare(&mut self, now: Instant) -> bool {
+        let since = self.asked.replace(now).map(|asked| now - asked);
+        since.zip(self.recent).is_none_or(|(since, recent)| since > recent * 2)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn back_to_back_syncs_do_not_count_as_rare() {
+        let mut syncs = SyncTimes::default();
+        let (took, begun) = (QUICK_SYNC / 3, Instant::now());
+        syncs.note(took);
+        assert!(syncs.are_rare(begun), "the first one");
+        assert!(!syncs.are_rare(begun + took * 2));
+        assert!(syncs.are_rare(begun + took * 5));
+    }
+
+    #[test]
+    fn syncs_count_as_slow_only_after_many_slow_ones_in_a_row() {
+        let mut syncs = SyncTimes::default();
+        syncs.note(SLOW_SYNC / 4);
+        (0..20).for_each(|_| syncs.note(SLOW_SYNC * 10));
+        assert!(!syncs.are_slow());
+        (0..200).for_each(|_| syncs.note(SLOW_SYNC * 2));
+        assert!(syncs.are_slow());
+        syncs.note(SLOW_SYNC / 2);
+        assert!(!syncs.are_slow());
+    }
+
+    #[test]
+    fn one_slow_sync_disables_inline_syncs_until_several_are_fast() {
+        let mut syncs = SyncTimes::default();
+        assert!(!syncs.are_quick(), "nothing is known yet");
+        syncs.note(QUICK_SYNC / 3);
+        assert!(syncs.are_quick());
+        syncs.note(QUICK_SYNC * 10);
+        assert!(!syncs.are_quick());
+        for _ in 0..20 {
+            syncs.note(QUICK_SYNC / 3);
+        }
+        assert!(syncs.are_quick());
+    }
+}
