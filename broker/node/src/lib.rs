@@ -31,35 +31,16 @@
 //! | [`memory`] | memory budgets for state that clients create |
 //! | [`config`] | broker settings and their defaults |
 
-#![allow(missing_docs, reason = "an internal package: what names and types say is not repeated")]
-
-pub mod attached;
-pub mod calls;
-pub mod clock;
-pub mod compaction;
-pub mod config;
-pub mod controller;
-pub mod directory;
-pub mod failure_detection;
-pub mod groups;
-pub mod host;
-pub mod kafka_config;
-pub mod kv;
-pub mod limits;
-pub mod memory;
-pub mod messages;
-pub mod metadata;
-pub mod metadata_quorum;
-pub mod partition;
-pub mod planted;
-pub mod queues;
-pub mod reply;
 pub mod routes;
-pub mod schedule;
-pub mod security;
-pub mod shard;
-pub mod state_log;
-pub mod text;
-pub mod topic_metrics;
-pub mod transactions;
-mod write_policy;
+
+pub use synod_cluster::{
+    clock, config, controller, failure_detection, kafka_config, limits, metadata, planted, reply,
+    security, state_log, text,
+};
+pub use synod_groups::{groups, transactions};
+pub use synod_kv as kv;
+pub use synod_queues::{queues, schedule};
+pub use synod_replica::{
+    attached, calls, compaction, directory, host, memory, messages, metadata_quorum, partition,
+    shard, topic_metrics,
+};

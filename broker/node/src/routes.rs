@@ -2,10 +2,9 @@
 
 use crate::calls::{Append, Route};
 use crate::groups::CopyOffsets;
-use crate::groups::partition_state::{
-    PeekState, ReadOffsets, ReadState, ReadTopics, ResumeDeadLetters, WriteState,
-};
+use crate::groups::partition_state::{PeekState, ReadOffsets, ReadState, ReadTopics, WriteState};
 use crate::kv::Forwarder;
+use crate::queues::Resume;
 use crate::transactions::{serve_verification, write_markers};
 
 /// One route for each kind of call.
@@ -22,7 +21,7 @@ pub fn routes(kv: &Forwarder) -> Vec<Route> {
         Route::of::<PeekState>(),
         Route::of::<ReadOffsets>(),
         Route::of::<ReadTopics>(),
-        Route::of::<ResumeDeadLetters>(),
+        Route::of::<Resume>(),
         Route::of::<CopyOffsets>(),
     ]
 }

@@ -1,0 +1,73 @@
+//! The requests about partition states as calls between brokers.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use synod_log::key::PartitionKey;
+use synod_replica::calls::{Call, Calls};
+
+use super::record::PartitionState;
+use super::request::{
+    PeekState, ReadState, StateError, StateRead, StateRequest, States, WriteState,
+};
+use crate::groups::error::GroupError;
+use crate::groups::request::{GroupRequest, Reply};
+
+impl Call for ReadState {
+    const KIND: i16 = -10;
+    type Response = Result<StateRead, StateError>;
+
+    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
+        calls.serve(key, GroupRequest::State(StateRequest::Read(self, reply)));
+    }
+}
+
+impl Call for WriteState {
+    const KIND: i16 = -11;
+    type Response = Result<(), StateError>;
+
+    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
+        calls.serve(key, GroupRequest::State(StateRequest::Write(self, reply)));
+    }
+}
+
+impl Call for PeekState {
+    const KIND: i16 = -12;
+    type Response = Result<Option<PartitionState>, StateError>;
+
+    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
+        calls.serve(key, GroupRequest::State(StateRequest::Peek(self, reply)));
+    }
+}
+
+/// Asks a share group's coordinator for the ids of the topics in which the group has state.
+/// Brokers serve it from cluster version 8.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ReadTopics(pub String);
+
+impl Call for ReadTopics {
+    const KIND: i16 = -30;
+    type Response = Option<BTreeSet<[u8; 16]>>;
+
+    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
+        let reply = reply.map(|states: Result<States, GroupError>| {
+            Some(states.ok()?.keys().map(|key| key.topic).collect())
+        });
+        calls.serve(key, GroupRequest::State(StateRequest::Describe(self.0.into(), reply)));
+    }
+}
+
+/// Asks a user partition for the offsets from its log start to its high watermark, for the lag.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct ReadOffsets;
+
+impl Call for ReadOffsets {
+    const KIND: i16 = -13;
+    const TIMEOUT_MS: u64 = 1000;
+    type Response = Option<Range<u64>>;
+
+    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
+        reply.send(calls.view(key).map(|view| view.log().start()..view.high_watermark()));
+    }
+}

@@ -1,0 +1,115 @@
+//! Partition state handlers: from the decided state and a request to records and a response.
+
+use std::collections::BTreeSet;
+
+use synod_cluster::metadata::TopicId;
+use synod_wire::Str;
+
+use super::MAX_STATE_SIZE;
+use super::record::{PartitionState, StateCounts, StateRecord, StoredState};
+use super::request::{ReadState, StateChange, StateError, StateKey, StateRead, States, WriteState};
+use crate::groups::config::RECORDS_SIZE;
+use crate::groups::error::GroupError;
+use crate::groups::modern::{GroupType, empty_share_group};
+use crate::groups::record::GroupRecord;
+use crate::groups::state::{GroupFacts, GroupsState};
+
+/// Bytes of the record of a reset besides the group id, at most.
+const RESET_SIZE: usize = 80;
+
+type Outcome<R, E> = Result<(Vec<GroupRecord>, R), E>;
+
+pub(super) fn stored<'a>(state: &'a GroupsState, key: &StateKey) -> Option<&'a StoredState> {
+    state.group(&key.group)?.partitions.get(&key.partition_key()).map(|it| &**it)
+}
+
+fn is_share(facts: &GroupFacts) -> bool {
+    facts.group_type() == GroupType::Share
+}
+
+pub(super) fn read(
+    state: &GroupsState,
+    ReadState { key, round }: ReadState,
+    new_epoch: u64,
+) -> Outcome<StateRead, StateError> {
+    if !state.group(&key.group).is_none_or(|facts| is_share(facts)) {
+        return Err(StateError::WrongGroupType);
+    }
+    let (next, is_changed) = match stored(state, &key) {
+        Some(known) if known.round > round => return Err(StateError::Fenced),
+        Some(known) if known.round == round => (known.clone(), false),
+        Some(known) => (StoredState { round, sequence: 0, ..known.clone() }, true),
+        None => (StoredState { round, epoch: new_epoch, sequence: 0, state: None }, true),
+    };
+    let read = StateRead { epoch: next.epoch, sequence: next.sequence, state: next.state.clone() };
+    let record = is_changed.then(|| StateRecord::of(&key.group, key.partition_key(), Some(next)));
+    Ok((record.into_iter().collect(), read))
+}
+
+pub(super) fn write(state: &GroupsState, write: WriteState) -> Outcome<(), StateError> {
+    let WriteState { key, round, epoch, sequence, state: written } = write;
+    let known = stored(state, &key).ok_or(StateError::StaleEpoch)?;
+    if known.round > round {
+        return Err(StateError::Fenced);
+    }
+    if (known.round, known.epoch) != (round, epoch) {
+        return Err(StateError::StaleEpoch);
+    }
+    if written.data.len() > MAX_STATE_SIZE {
+        return Err(StateError::TooLarge);
+    }
+    if sequence <= known.sequence {
+        return Ok((Vec::new(), ()));
+    }
+    let next = StoredState { round, epoch, sequence, state: Some(written) };
+    Ok((vec![StateRecord::of(&key.group, key.partition_key(), Some(next))], ()))
+}
+
+pub(super) fn change(
+    state: &GroupsState,
+    group: &Str,
+    change: StateChange,
+    (epoch, now_ms): (u64, i64),
+) -> Outcome<States, GroupError> {
+    let before = match (state.group(group), &change) {
+        (None, StateChange::Reset(_)) => States::default(),
+        (Some(facts), _) if is_share(facts) && facts.has_members() => {
+            return Err(GroupError::NotEmpty);
+        }
+        (Some(facts), _) if is_share(facts) => facts.partitions.clone(),
+        _ => return Err(GroupError::GroupNotFound),
+    };
+    let records = match change {
+        StateChange::Reset(starts) if starts.len() * (RESET_SIZE + group.len()) > RECORDS_SIZE => {
+            return Err(GroupError::CommitTooLarge);
+        }
+        StateChange::Reset(starts) => {
+            let reset = |(partition, start_offset)| {
+                let known = before.get(&partition).map(|it| StoredState::clone(it));
+                let known = known.unwrap_or_default();
+                let dead = known.state.as_ref().map_or(0, |it| it.counts.dead);
+                let counts = StateCounts { dead, ..StateCounts::default() };
+                let state = Some(PartitionState { start_offset, counts, data: Default::default() });
+                StateRecord::of(group, partition, Some(StoredState { epoch, state, ..known }))
+            };
+            let is_new = state.group(group).is_none();
+            let created = is_new.then(|| empty_share_group(group, now_ms));
+            created.into_iter().chain(starts.into_iter().map(reset)).collect()
+        }
+        StateChange::Delete(topics) => {
+            let topics = BTreeSet::from_iter(topics);
+            deletions(group, &before, |topic| topics.contains(&topic)).collect()
+        }
+    };
+    Ok((records, before))
+}
+
+/// The records that delete a group's states of the chosen topics.
+pub(in crate::groups) fn deletions(
+    group: &Str,
+    states: &States,
+    is_chosen: impl Fn(TopicId) -> bool,
+) -> impl Iterator<Item = GroupRecord> {
+    let chosen = states.keys().filter(move |partition| is_chosen(TopicId::of(**partition)));
+    chosen.map(|partition| StateRecord::of(group, *partition, None))
+}

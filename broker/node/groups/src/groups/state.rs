@@ -1,0 +1,216 @@
+//! The replicated state of groups, which results from the coordinator's log.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use rpds::RedBlackTreeMapSync as Map;
+use synod_cluster::state_log::{EncodedRecord, StateError, StateMachine};
+use synod_wire::Str;
+
+use super::modern::{GroupType, ModernGroup};
+use super::partition_state::{StateRecord, States};
+use super::record::{CommittedOffset, GroupRecord, StoredGroup, TopicPartition, set};
+use super::size::Size;
+
+/// The groups of one partition of the offsets topic. Cheap to clone.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct GroupsState {
+    groups: Map<Str, Arc<GroupFacts>>,
+    newest_ms: i64,
+    size: Size,
+    /// Groups with offsets that wait for the transaction of a producer, by its id.
+    waiting: Map<i64, BTreeSet<Str>>,
+}
+
+/// What is decided about one group. There is something, or the group is not in the state.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct GroupFacts {
+    /// Its generation and members; `None` for a group that only ever committed offsets.
+    pub stored: Option<Arc<StoredGroup>>,
+    /// Its epochs and members, if it is a consumer group or a share group.
+    pub modern: Option<Arc<ModernGroup>>,
+    /// Its committed offsets.
+    pub offsets: Map<TopicPartition, Arc<CommittedOffset>>,
+    /// Offsets that are committed if the transaction of a producer is.
+    pub pending: Map<(TopicPartition, i64), Arc<CommittedOffset>>,
+    /// The states of its share partitions, or of schedules.
+    pub partitions: States,
+    pub(super) size: Size,
+}
+
+impl GroupFacts {
+    /// The protocol of the group.
+    #[must_use]
+    pub fn group_type(&self) -> GroupType {
+        match &self.modern {
+            Some(group) => group.group_type(),
+            None if self.partitions.is_empty() => GroupType::Classic,
+            None => GroupType::Share,
+        }
+    }
+
+    /// Whether the log lists members of any protocol.
+    #[must_use]
+    pub fn has_members(&self) -> bool {
+        self.stored.as_ref().is_some_and(|stored| !stored.members.is_empty())
+            || self.modern.as_ref().is_some_and(|group| group.member_count() > 0)
+    }
+
+    /// The producers whose transactions may commit an offset of a partition.
+    pub fn pending_of(&self, partition: &TopicPartition) -> impl Iterator<Item = i64> {
+        let of = self.pending.iter().filter(move |((it, _), _)| it == partition);
+        of.map(|((_, producer_id), _)| *producer_id)
+    }
+}
+
+impl GroupsState {
+    /// What is known of a group.
+    #[must_use]
+    pub fn group(&self, group: &str) -> Option<&Arc<GroupFacts>> {
+        self.groups.get(group)
+    }
+
+    /// All groups.
+    pub fn groups(&self) -> impl Iterator<Item = (&Str, &Arc<GroupFacts>)> {
+        self.groups.iter()
+    }
+
+    /// How many groups there are.
+    #[must_use]
+    pub fn group_count(&self) -> usize {
+        self.groups.size()
+    }
+
+    /// The memory of all groups.
+    pub(super) fn size(&self) -> Size {
+        self.size
+    }
+
+    /// The latest time that any record tells of, in milliseconds since 1970.
+    #[must_use]
+    pub fn newest_ms(&self) -> i64 {
+        self.newest_ms
+    }
+
+    /// Groups with offsets that wait for the transaction of a producer.
+    pub fn waiting_for(&self, producer_id: i64) -> impl Iterator<Item = &Str> {
+        self.waiting.get(&producer_id).into_iter().flatten()
+    }
+
+    /// Notes that offsets of a group wait for a producer, or that none do any more.
+    fn note_waiting(&mut self, producer_id: i64, group: &Str) {
+        let facts = self.group(group);
+        let waits =
+            facts.is_some_and(|it| it.pending.iter().any(|((_, id), _)| *id == producer_id));
+        let mut groups = self.waiting.get(&producer_id).cloned().unwrap_or_default();
+        if waits {
+            groups.insert(group.clone())
+        } else {
+            groups.remove(group)
+        };
+        if groups.is_empty() {
+            self.waiting.remove_mut(&producer_id);
+        } else {
+            self.waiting.insert_mut(producer_id, groups);
+        }
+    }
+
+    fn set_offset(
+        &mut self,
+        group: &Str,
+        at: &TopicPartition,
+        offset: Option<&Arc<CommittedOffset>>,
+    ) {
+        let size_of = |offset: &_| Size::of_offset(at, offset);
+        self.change(group, offset, size_of, |facts, offset| {
+            set(&mut facts.offsets, at.clone(), offset)
+        });
+    }
+
+    fn set_stored(&mut self, group: &Str, stored: Option<&Arc<StoredGroup>>) {
+        self.change(group, stored, Size::of_stored, |facts, stored| {
+            std::mem::replace(&mut facts.stored, stored)
+        });
+    }
+
+    /// Replaces one part of a group, such as an offset. `replace` returns the old part, and
+    /// `size_of` measures parts. Of a group with nothing left, nothing is kept.
+    fn change<T>(
+        &mut self,
+        group: &Str,
+        part: Option<&Arc<T>>,
+        size_of: impl Fn(&T) -> Size,
+        replace: impl FnOnce(&mut GroupFacts, Option<Arc<T>>) -> Option<Arc<T>>,
+    ) {
+        let mut facts = self.groups.get(group).cloned().unwrap_or_default();
+        self.size = self.size - facts.size;
+        let changed = Arc::make_mut(&mut facts);
+        if changed.size == Size::default() {
+            changed.size = Size::of_group(group);
+        }
+        let old = replace(changed, part.cloned());
+        let [new, old] =
+            [part, old.as_ref()].map(|it| it.map(|it| size_of(it)).unwrap_or_default());
+        changed.size = changed.size + new - old;
+        if facts.size == Size::of_group(group) {
+            self.groups.remove_mut(group);
+        } else {
+            self.size = self.size + facts.size;
+            self.groups.insert_mut(group.clone(), facts);
+        }
+    }
+}
+
+impl StateMachine for GroupsState {
+    type Record = GroupRecord;
+
+    fn apply(&mut self, _: u64, record: &GroupRecord) -> Result<(), StateError> {
+        match record {
+            GroupRecord::Committed { group, partition, offset } => {
+                self.newest_ms = self.newest_ms.max(offset.commit_ms);
+                self.set_offset(group, partition, Some(offset));
+            }
+            GroupRecord::Pending { group, partition, producer_id, offset } => {
+                let key = (partition.clone(), *producer_id);
+                let size_of = |offset: &_| Size::of_pending(partition, offset);
+                self.change(group, offset.as_ref(), size_of, |facts, offset| {
+                    set(&mut facts.pending, key, offset)
+                });
+                self.note_waiting(*producer_id, group);
+            }
+            GroupRecord::Forgotten { group, partition } => self.set_offset(group, partition, None),
+            GroupRecord::Group { group, stored } => {
+                self.newest_ms = self.newest_ms.max(stored.since_ms.unwrap_or_default());
+                self.set_stored(group, Some(stored));
+            }
+            GroupRecord::GroupGone { group } => self.set_stored(group, None),
+            GroupRecord::State(StateRecord { group, partition, stored }) => {
+                self.change(group, stored.as_ref(), Size::of_state, |facts, stored| {
+                    set(&mut facts.partitions, *partition, stored)
+                });
+            }
+            GroupRecord::Modern(record) => {
+                let old = self.group(&record.group).and_then(|facts| facts.modern.as_deref());
+                let mut group = old.cloned().unwrap_or_default();
+                group.apply(record.is_share, &record.part);
+                let group = Some(Arc::new(group)).filter(|group| group.size > 0);
+                self.change(&record.group, group.as_ref(), Size::of_modern, |facts, group| {
+                    std::mem::replace(&mut facts.modern, group)
+                });
+            }
+            GroupRecord::Unknown => {}
+        }
+        Ok(())
+    }
+
+    fn encode(record: &GroupRecord) -> EncodedRecord {
+        record.encode().unwrap_or_else(|error| {
+            // Names come from decoded requests, whose strings are no longer than the record's.
+            unreachable!("a group record has no form: {error}")
+        })
+    }
+
+    fn decode(record: &EncodedRecord) -> Result<GroupRecord, StateError> {
+        GroupRecord::decode(record)
+    }
+}

@@ -1,0 +1,183 @@
+//! Acquiring records for one fetch: how many, which may go together, and their bytes.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use synod_cluster::kafka_config::ShareSettings;
+
+use super::cache::{Need, Stall};
+use super::fetch::Claim;
+use super::queue::{Piece, Queue, Search};
+use super::records::{Attempts, Lock, delivery_limit};
+use super::{Acquired, AcquiredRange};
+
+#[derive(Debug, Default)]
+pub(super) struct Delivery {
+    pub(super) acquired: Acquired,
+    /// The fetch must get nothing else.
+    pub(super) is_alone: bool,
+    pub(super) stall: Option<Stall>,
+}
+
+impl Queue {
+    /// How many more records may be acquired.
+    pub(super) fn free_locks(&self, settings: &ShareSettings) -> u64 {
+        (settings.max_record_locks as u64).saturating_sub(self.records.acquired.offset_count())
+    }
+
+    pub(super) fn acquire(
+        &mut self,
+        member: &Arc<str>,
+        claim: Claim,
+        search: &mut Search<'_, '_>,
+    ) -> Delivery {
+        let (mut pieces, mut delivery) = (Vec::new(), Delivery::default());
+        delivery.stall = self.choose(member, claim, search, &mut pieces).err();
+        if self.order.as_ref().is_some_and(|it| it.has_new_gap) {
+            return Delivery { stall: Some(Stall::Pending), ..delivery };
+        }
+        let (mut size, mut included) = (0, 0);
+        for pieces in pieces.chunk_by(|a, b| a.batch.end == b.batch.end) {
+            let bytes = read(pieces, search).inspect_err(|stall| delivery.stall = Some(*stall));
+            let Ok(bytes) = bytes else { break };
+            size += bytes.len();
+            if size > claim.left.max_bytes && !(claim.is_empty && included == 0) {
+                break;
+            }
+            delivery.acquired.batches.push(bytes);
+            included += pieces.len();
+        }
+        pieces.truncate(included);
+        delivery.is_alone = pieces.iter().any(|it| is_last_try(it.attempts, search.settings));
+        delivery.acquired.ranges = self.lock(member, &pieces, search);
+        delivery
+    }
+
+    /// Collects the lowest records that the member may have.
+    fn choose(
+        &mut self,
+        member: &str,
+        claim: Claim,
+        search: &mut Search<'_, '_>,
+        pieces: &mut Vec<Piece>,
+    ) -> Result<(), Stall> {
+        let settings = search.settings;
+        // Up to `soft` records, and then the rest of their last batch up to `hard`.
+        let (soft, mut hard) = (claim.left.max_records, self.free_locks(settings));
+        if claim.left.is_exact {
+            hard = hard.min(soft);
+        }
+        let (mut count, mut from, mut is_reduced, mut suspects) = (0, 0, false, None);
+        while count < hard {
+            let until =
+                if count < soft { u64::MAX } else { pieces.last().map_or(0, |it| it.batch.end) };
+            let Some(mut piece) = self.next(from..until, search)? else { break };
+            from = piece.offsets.end;
+            let is_last = is_last_try(piece.attempts, settings);
+            if piece.attempts.is_abandoned {
+                let held = *suspects.get_or_insert_with(|| self.suspects(member, settings));
+                if held.is_some_and(|has_last| has_last || is_last) {
+                    continue;
+                }
+            }
+            if let Some(size) = reduced_size(piece.attempts, settings) {
+                if (count > 0 && (is_last || !is_reduced)) || (is_last && !claim.is_empty) {
+                    break;
+                }
+                (hard, is_reduced) = (hard.min(size).min(soft), true);
+            }
+            piece.offsets.end = from.min(piece.offsets.start + hard.saturating_sub(count));
+            count += piece.offsets.end - piece.offsets.start;
+            pieces.extend(Some(piece).filter(|it| !it.offsets.is_empty()));
+        }
+        Ok(())
+    }
+
+    /// `Some` if the member holds records that may have crashed a worker before, and `true` if one
+    /// of them is on its last try. A worker that prefetches must not hold such a last try together
+    /// with another suspect, or both would be archived.
+    fn suspects(&self, member: &str, settings: &ShareSettings) -> Option<bool> {
+        let locks = self.records.acquired.iter().map(|(_, lock)| lock);
+        let held = locks.filter(|lock| lock.attempts.is_abandoned && *lock.member == *member);
+        held.map(|lock| lock.attempts.count >= delivery_limit(settings)).max()
+    }
+
+    fn lock(
+        &mut self,
+        member: &Arc<str>,
+        pieces: &[Piece],
+        search: &mut Search<'_, '_>,
+    ) -> Vec<AcquiredRange> {
+        let expiry_ms = search.step.now.mono_ms + search.settings.lock_duration_ms;
+        let size = u16::try_from(count_of(pieces)).unwrap_or(u16::MAX);
+        let mut ranges: Vec<AcquiredRange> = Vec::new();
+        let is_run =
+            |a: &Piece, b: &Piece| a.offsets.end == b.offsets.start && a.attempts == b.attempts;
+        for run in pieces.chunk_by(is_run) {
+            let offsets = run[0].offsets.start..run[run.len() - 1].offsets.end;
+            let mut attempts = run[0].attempts;
+            if attempts.count == 0 {
+                attempts.first_size = size;
+            }
+            attempts.count = attempts.count.saturating_add(1);
+            self.order.iter_mut().for_each(|order| order.ready.remove(&offsets));
+            self.records
+                .lock(offsets.clone(), Lock { member: member.clone(), expiry_ms, attempts });
+            match ranges.last_mut() {
+                Some(last)
+                    if last.offsets.end == offsets.start
+                        && last.delivery_count == attempts.count =>
+                {
+                    last.offsets.end = offsets.end;
+                }
+                _ => ranges.push(AcquiredRange { offsets, delivery_count: attempts.count }),
+            }
+        }
+        for Piece { batch, .. } in pieces {
+            let available = self.records.available.within(batch.clone()).next();
+            if available.is_none() && batch.end <= self.records.end {
+                search.cache.remove(batch.end);
+            }
+        }
+        ranges
+    }
+}
+
+fn count_of(pieces: &[Piece]) -> u64 {
+    pieces.iter().map(|it| it.offsets.end - it.offsets.start).sum()
+}
+
+fn is_last_try(attempts: Attempts, settings: &ShareSettings) -> bool {
+    attempts.count > 0 && attempts.count >= delivery_limit(settings).saturating_sub(1)
+}
+
+/// Most records that may be delivered together with one that has failed often. From half the
+/// delivery limit on, each try has half the records of the one before, as in Kafka. The last try is
+/// alone, so that a record which crashes every worker is archived without its neighbours.
+fn reduced_size(attempts: Attempts, settings: &ShareSettings) -> Option<u64> {
+    if is_last_try(attempts, settings) {
+        return Some(1);
+    }
+    let halvings = attempts.count.checked_sub(delivery_limit(settings).div_ceil(2).max(2))? + 1;
+    Some(attempts.first_size.checked_shr(halvings.into()).unwrap_or(0).max(1).into())
+}
+
+/// The batch of these pieces, without its other records if that saves much.
+fn read(pieces: &[Piece], search: &mut Search<'_, '_>) -> Result<Bytes, Stall> {
+    let (offset, count) = (pieces[0].offsets.start, count_of(pieces));
+    let need = Need { is_parsed: false, is_sequential: false };
+    let batch = search.cache.get(offset, need, search.step)?;
+    let whole = batch.bytes().clone();
+    if batch.is_sent_whole(count) {
+        return Ok(whole);
+    }
+    let Ok(batch) = search.cache.get(offset, Need { is_parsed: true, ..need }, search.step) else {
+        return Ok(whole);
+    };
+    let Range { start, end } = batch.offsets();
+    // An excerpt is not compressed. A small part is worth that, as the client parses less.
+    let is_better = |it: &Bytes| it.len() < whole.len() || 8 * count <= end - start;
+    let excerpt = batch.excerpt(pieces.iter().map(|it| it.offsets.clone())).filter(is_better);
+    Ok(excerpt.unwrap_or(whole))
+}

@@ -1,0 +1,173 @@
+//! One batch of the log as a share partition uses it: parsed at most once, and sent whole or in
+//! part.
+
+use std::hash::{DefaultHasher, Hasher};
+use std::ops::Range;
+
+use bytes::Bytes;
+use synod_cluster::limits::DECOMPRESSED_SIZE;
+use synod_log::LogView;
+use synod_log::batch::{CODEC_MASK, checksum};
+use synod_wire::batch::{Batch, BatchError, HEADER_SIZE, LENGTH_PREFIX_SIZE};
+
+/// A batch of up to this size is always sent whole.
+const SMALL_SIZE: usize = 1024;
+
+#[derive(Debug)]
+pub(super) struct LogBatch {
+    batch: Batch,
+    index: Index,
+}
+
+#[derive(Debug)]
+enum Index {
+    Unparsed,
+    /// The batch is sent whole, and its records are ordered as if they had one key.
+    Unreadable,
+    /// The decompressed records, and where each of them is.
+    Parsed(Bytes, Vec<Entry>),
+}
+
+#[derive(Debug)]
+struct Entry {
+    offset: u64,
+    position: usize,
+    key: Option<u64>,
+}
+
+impl LogBatch {
+    pub(super) fn new(batch: Batch) -> LogBatch {
+        LogBatch { batch, index: Index::Unparsed }
+    }
+
+    pub(super) fn offsets(&self) -> Range<u64> {
+        let header = self.batch.header();
+        header.base_offset.cast_unsigned()..header.end_offset().cast_unsigned()
+    }
+
+    pub(super) fn bytes(&self) -> &Bytes {
+        self.batch.bytes()
+    }
+
+    pub(super) fn is_parsed(&self) -> bool {
+        !matches!(self.index, Index::Unparsed)
+    }
+
+    /// Whether compaction has removed some of its records, but not all.
+    pub(super) fn has_holes(&self) -> bool {
+        self.batch.header().record_count > 0 && !self.batch.header().is_dense()
+    }
+
+    /// Whether compaction has removed some or all of its records.
+    pub(super) fn is_compacted(&self) -> bool {
+        !self.batch.header().is_dense()
+    }
+
+    pub(super) fn is_aborted(&self, log: &LogView) -> bool {
+        let (header, base) = (self.batch.header(), self.offsets().start);
+        header.is_transactional()
+            && (log.aborted_transactions(base, base + 1).iter())
+                .any(|it| it.producer_id == header.producer_id)
+    }
+
+    /// An estimate of its heap memory. The batch itself is part of a mapped segment.
+    pub(super) fn heap_size(&self) -> usize {
+        let Index::Parsed(data, entries) = &self.index else { return 256 };
+        let is_compressed = self.batch.header().attributes & CODEC_MASK != 0;
+        256 + size_of_val(&entries[..]) + if is_compressed { data.len() } else { 0 }
+    }
+
+    /// Parses the records, unless they take more than `max_size` bytes. Returns the bytes handled.
+    pub(super) fn parse(&mut self, max_size: usize) -> usize {
+        match self.entries(max_size) {
+            Ok((data, entries)) => {
+                let size = data.len();
+                self.index = Index::Parsed(data, entries);
+                return size;
+            }
+            Err(BatchError::TooLarge { .. }) if max_size < DECOMPRESSED_SIZE => {}
+            Err(_) => self.index = Index::Unreadable,
+        }
+        max_size
+    }
+
+    fn entries(&self, max_size: usize) -> Result<(Bytes, Vec<Entry>), BatchError> {
+        let mut records = self.batch.records(max_size)?;
+        let mut entries = Vec::with_capacity(records.remaining());
+        loop {
+            let position = records.position();
+            let Some(record) = records.next_ref().transpose()? else { break };
+            let key = record.key.map(|key| {
+                let mut hasher = DefaultHasher::new();
+                hasher.write(key);
+                hasher.finish()
+            });
+            entries.push(Entry { offset: record.offset.cast_unsigned(), position, key });
+        }
+        Ok((records.data().clone(), entries))
+    }
+
+    /// Whether there is a record to deliver at the first of these offsets, and the end of the
+    /// offsets for which that is the same. A batch with holes must be parsed.
+    pub(super) fn run(&self, offsets: &Range<u64>) -> (bool, u64) {
+        let end = offsets.end.min(self.offsets().end);
+        let header = self.batch.header();
+        match &self.index {
+            _ if header.is_control() || header.record_count == 0 => (false, end),
+            Index::Parsed(_, entries) if self.has_holes() => {
+                let rest = &entries[entries.partition_point(|it| it.offset < offsets.start)..];
+                let pairs = rest.iter().zip(offsets.start..end);
+                match pairs.take_while(|(it, offset)| it.offset == *offset).count() {
+                    0 => (false, rest.first().map_or(end, |it| it.offset.min(end))),
+                    count => (true, offsets.start + count as u64),
+                }
+            }
+            _ => (true, end),
+        }
+    }
+
+    /// The hash of the key at each of these offsets. The batch must be parsed.
+    pub(super) fn keys(&self, offsets: Range<u64>) -> impl Iterator<Item = Option<u64>> {
+        let (entries, absent) = match &self.index {
+            Index::Parsed(_, entries) => (&entries[..], None),
+            _ => (&[][..], Some(0)),
+        };
+        let from = entries.partition_point(|it| it.offset < offsets.start);
+        let mut entries = entries[from..].iter().peekable();
+        offsets.map(move |at| entries.next_if(|it| it.offset == at).map_or(absent, |it| it.key))
+    }
+
+    /// Whether to send the whole batch when `count` of its records are acquired.
+    pub(super) fn is_sent_whole(&self, count: u64) -> bool {
+        let record_count = u64::from(self.batch.header().record_count.unsigned_abs());
+        self.batch.size() <= SMALL_SIZE || 4 * count >= 3 * record_count
+    }
+
+    /// The batch with only the records in these ascending ranges, uncompressed. `None` if it is not
+    /// parsed.
+    pub(super) fn excerpt(
+        &self,
+        ranges: impl Iterator<Item = Range<u64>> + Clone,
+    ) -> Option<Bytes> {
+        let Index::Parsed(data, entries) = &self.index else { return None };
+        let mut header = *self.batch.header();
+        header.attributes &= !CODEC_MASK;
+        header.record_count = 0;
+        let position = |index: usize| entries.get(index).map_or(data.len(), |it| it.position);
+        let indexes = ranges.map(|offsets| {
+            [offsets.start, offsets.end].map(|at| entries.partition_point(|it| it.offset < at))
+        });
+        let size: usize = indexes.clone().map(|[from, to]| position(to) - position(from)).sum();
+        let mut out = Vec::with_capacity(HEADER_SIZE + size);
+        out.resize(HEADER_SIZE, 0);
+        for [from, to] in indexes {
+            out.extend_from_slice(&data[position(from)..position(to)]);
+            header.record_count += i32::try_from(to - from).ok()?;
+        }
+        header.batch_length = i32::try_from(out.len() - LENGTH_PREFIX_SIZE).ok()?;
+        out[..HEADER_SIZE].copy_from_slice(&header.to_bytes());
+        header.crc = checksum(&out);
+        out[..HEADER_SIZE].copy_from_slice(&header.to_bytes());
+        Some(out.into())
+    }
+}

@@ -1,0 +1,134 @@
+//! The inputs and outputs of a share partition, besides requests.
+
+use std::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use synod_cluster::kafka_config::ShareSettings;
+use synod_cluster::planted::{PlantedBug, is_planted};
+use synod_cluster::state_log::Now;
+use synod_groups::groups::partition_state::{ReadState, StateError, StateRead, WriteState};
+use synod_log::LogView;
+use synod_log::key::PartitionKey;
+use synod_wire::ErrorCode;
+
+use super::batch::LogBatch;
+
+/// A fetch that has waited gets records only if a quorum was heard this recently.
+const HEARD_MS: u64 = 100;
+
+/// What the metadata says about a share partition.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Settings {
+    pub(super) share: ShareSettings,
+    pub(super) topic: Arc<str>,
+    /// `None` if the dead-letter topic is not set, does not exist or is not enabled.
+    pub(super) target: Option<Target>,
+}
+
+/// The partition of the dead-letter topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Target {
+    pub(super) key: PartitionKey,
+    pub(super) max_batch_size: usize,
+}
+
+/// The surroundings of a share partition during one step.
+#[derive(Debug)]
+pub(super) struct Step<'a> {
+    pub(super) log: &'a LogView,
+    pub(super) high_watermark: u64,
+    pub(super) stable_end: u64,
+    pub(super) now: Now,
+    pub(super) leadership: &'a mut Leadership,
+    /// Bytes that may still be read or parsed in this turn of the shard.
+    pub(super) effort: usize,
+    /// The memory that the share partition may use before it stops taking in more records.
+    pub(super) max_size: usize,
+    /// When the share partition needs its next step.
+    pub(super) wake_ms: u64,
+    pub(super) commands: Vec<Command>,
+}
+
+impl Step<'_> {
+    pub(super) fn wake_at(&mut self, time_ms: u64) {
+        self.wake_ms = self.wake_ms.min(time_ms);
+    }
+
+    /// Whether there is effort left. If not, the share partition continues in the next turn.
+    pub(super) fn has_effort(&mut self) -> bool {
+        if self.effort == 0 {
+            self.wake_at(self.now.mono_ms);
+        }
+        self.effort > 0
+    }
+
+    /// Whether the memory budget allows reading ahead, and keeping batches between steps.
+    pub(super) fn may_cache(&self) -> bool {
+        self.max_size == usize::MAX
+    }
+
+    pub(super) fn spend(&mut self, size: usize) {
+        self.effort = self.effort.saturating_sub(size);
+    }
+}
+
+/// Confirmations by a quorum that this replica still leads. A deposed leader must deliver nothing,
+/// because its successor may have confirmed acknowledgements of the same records.
+#[derive(Debug, Default)]
+pub(super) struct Leadership {
+    pub(super) wanted: u64,
+    pub(super) confirmed: u64,
+    /// When a quorum last confirmed it, or decided records.
+    pub(super) heard_ms: u64,
+}
+
+impl Leadership {
+    pub(super) fn has_confirmed(&self, number: u64) -> bool {
+        self.confirmed >= number || is_planted(PlantedBug::DeliveryUnconfirmed)
+    }
+
+    pub(super) fn is_recent(&self, now_ms: u64) -> bool {
+        now_ms <= self.heard_ms + HEARD_MS || is_planted(PlantedBug::DeliveryUnconfirmed)
+    }
+
+    /// The number of a confirmation that is requested from now on.
+    pub(super) fn request(&mut self) -> u64 {
+        self.wanted += 1;
+        self.wanted
+    }
+}
+
+/// Each command results in exactly one [`Event`].
+pub(super) enum Command {
+    Read(ReadState),
+    Write(WriteState),
+    Append {
+        key: PartitionKey,
+        batch: Bytes,
+        epoch: u64,
+    },
+    /// Work that may block.
+    Spawn(Box<dyn FnOnce() -> Event + Send>),
+}
+
+impl fmt::Debug for Command {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Command")
+    }
+}
+
+#[derive(Debug)]
+pub(super) enum Event {
+    Read(Result<StateRead, StateError>),
+    Written(Result<(), StateError>),
+    /// Dead letters of the state with this epoch.
+    Appended {
+        epoch: u64,
+        result: Result<u64, ErrorCode>,
+    },
+    /// `None` if the log cannot be read.
+    Loaded(Option<Vec<LogBatch>>),
+    /// The start offset for `by_duration`; `None` if the log cannot be read.
+    FoundStart(Option<u64>),
+}

@@ -1,0 +1,220 @@
+//! Writes archiving records to the dead-letter topic, with the headers of Kafka 4.4.
+//!
+//! A record is written only when its archiving state is durable, and is finished only when it is
+//! written. So it reaches the topic at least once, and is never both accepted and dead.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use synod_cluster::limits::DECOMPRESSED_SIZE;
+use synod_cluster::planted::{PlantedBug, is_planted};
+use synod_groups::groups::partition_state::StateKey;
+use synod_wire::batch::{
+    BatchBuilder, Batches, Compression, HEADER_SIZE, NewRecord, ProducerStamp, Record,
+};
+use synod_wire::{ErrorCode, Str};
+
+use super::cache::{Cache, Need, Stall};
+use super::context::{Command, Settings, Step, Target};
+use super::range_map::RangeMap;
+use super::records::{Failure, Records};
+use super::store::Store;
+
+/// Most records in one append, and the size after which no more are added.
+const BATCH_COUNT: usize = 1000;
+const BATCH_SIZE: usize = 512 << 10;
+
+/// The backoff after a failure doubles from the first value up to the second.
+const BACKOFF_MS: Range<u64> = 50..2000;
+
+#[derive(Debug, Default)]
+pub(super) struct Archiver {
+    /// Durably archiving, and not in the append that is in flight.
+    due: RangeMap<Failure>,
+    sending: Vec<(Range<u64>, Failure)>,
+    /// Records that wait for a larger limit or other settings, so that they block no others.
+    oversized: RangeMap<Failure>,
+    oversized_for: Option<(Target, bool)>,
+    failure: Option<ErrorCode>,
+    backoff_ms: u64,
+    retry_ms: u64,
+    logged: Option<ErrorCode>,
+}
+
+impl Archiver {
+    /// Why some records cannot be written.
+    pub(super) fn error(&self) -> Option<ErrorCode> {
+        self.failure.or((!self.oversized.is_empty()).then_some(ErrorCode::MESSAGE_TOO_LARGE))
+    }
+
+    pub(super) fn handle_durable(&mut self, offsets: Range<u64>, records: &Records) {
+        for (offsets, failure) in records.archiving.within(offsets) {
+            self.due.insert(offsets, *failure);
+        }
+    }
+
+    pub(super) fn handle_appended(
+        &mut self,
+        result: Result<u64, ErrorCode>,
+        records: &mut Records,
+        now_ms: u64,
+    ) {
+        for (offsets, failure) in self.sending.drain(..) {
+            if result.is_ok() || is_planted(PlantedBug::DeadLetterDropped) {
+                records.archiving.remove(&offsets);
+            } else {
+                self.due.insert(offsets, failure);
+            }
+        }
+        records.is_dirty |= result.is_ok();
+        match result {
+            Ok(_) => (self.failure, self.backoff_ms) = (None, 0),
+            Err(error) => self.fail(error, now_ms),
+        }
+    }
+
+    fn fail(&mut self, error: ErrorCode, now_ms: u64) {
+        self.backoff_ms = (2 * self.backoff_ms).clamp(BACKOFF_MS.start, BACKOFF_MS.end);
+        (self.failure, self.retry_ms) = (Some(error), now_ms + self.backoff_ms);
+    }
+
+    pub(super) fn step(
+        &mut self,
+        records: &mut Records,
+        store: &Store,
+        cache: &mut Cache,
+        settings: &Settings,
+        step: &mut Step<'_>,
+    ) {
+        if records.archiving.is_empty() || !self.sending.is_empty() {
+            self.logged = self.logged.and(self.error());
+            return;
+        }
+        let Some(letters) = &settings.share.dead_letters else {
+            // The group has no dead-letter topic any more.
+            (records.archiving, records.is_dirty) = (RangeMap::default(), true);
+            return *self = Archiver::default();
+        };
+        let current = settings.target.map(|target| (target, letters.copy_record));
+        if std::mem::replace(&mut self.oversized_for, current) != current {
+            self.retry_ms = 0;
+            for (offsets, failure) in std::mem::take(&mut self.oversized).iter() {
+                self.due.insert(offsets, *failure);
+            }
+        }
+        if !self.due.is_empty() && step.now.mono_ms >= self.retry_ms {
+            let cache = letters.copy_record.then_some(cache);
+            if let Err(error) = self.send(store, cache, settings, step) {
+                self.fail(error, step.now.mono_ms);
+            }
+        }
+        if self.retry_ms > step.now.mono_ms {
+            step.wake_at(self.retry_ms);
+        }
+        if let Some(error) = self.error().filter(|error| self.logged != Some(*error)) {
+            self.logged = Some(error);
+            tracing::warn!(
+                group = %store.key.group, topic = %settings.topic, partition = store.key.partition,
+                dead_letter_topic = %letters.topic, error = describe(error),
+                "cannot write to the dead-letter topic; keeping the records and retrying"
+            );
+        }
+    }
+
+    /// Appends the next records, with their keys and values if there is a `cache`.
+    fn send(
+        &mut self,
+        store: &Store,
+        mut cache: Option<&mut Cache>,
+        settings: &Settings,
+        step: &mut Step<'_>,
+    ) -> Result<(), ErrorCode> {
+        let target = settings.target.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+        let mut builder = BatchBuilder::new();
+        while let Some((Range { start: offset, .. }, &failure)) = self.due.next(0)
+            && builder.count() < BATCH_COUNT
+            && builder.size() < BATCH_SIZE
+            && step.has_effort()
+        {
+            let original = match cache.as_mut().map(|cache| original(offset, cache, step)) {
+                Some(Err(Stall::Unreadable)) if builder.is_empty() => {
+                    return Err(ErrorCode::KAFKA_STORAGE_ERROR);
+                }
+                Some(Err(_)) => break,
+                Some(Ok(original)) => original,
+                None => None,
+            };
+            let own = original.iter().flat_map(|it| it.headers.iter().cloned());
+            let added = headers(&store.key, &settings.topic, offset, failure);
+            let record = NewRecord {
+                timestamp: step.now.wall_ms,
+                key: original.as_ref().and_then(|it| it.key.as_deref()),
+                value: original.as_ref().and_then(|it| it.value.as_deref()),
+                headers: &own.chain(added).collect::<Vec<_>>(),
+            };
+            let (size, offsets) = (record.max_size(), offset..offset + 1);
+            step.spend(size);
+            if HEADER_SIZE + size > target.max_batch_size {
+                self.oversized.insert(offsets.clone(), failure);
+            } else if builder.size() + size > target.max_batch_size
+                || builder.append(&record).is_err()
+            {
+                break;
+            } else {
+                self.sending.push((offsets.clone(), failure));
+            }
+            self.due.remove(&offsets);
+        }
+        match builder.build(Compression::None, ProducerStamp::NONE) {
+            Ok(batch) => {
+                step.commands.push(Command::Append { key: target.key, batch, epoch: store.epoch });
+            }
+            // The batch is empty.
+            Err(_) => self.failure = self.failure.filter(|_| !self.due.is_empty()),
+        }
+        Ok(())
+    }
+}
+
+/// What an operator reads about an error of [`Archiver::error`].
+pub(super) fn describe(error: ErrorCode) -> String {
+    match error {
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
+            "the topic does not exist, or lacks errors.deadletterqueue.group.enable=true".into()
+        }
+        ErrorCode::MESSAGE_TOO_LARGE => "a record exceeds the topic's max.message.bytes".into(),
+        other => other.to_string(),
+    }
+}
+
+/// The record at this offset; `None` if it was deleted or compacted away.
+fn original(offset: u64, cache: &mut Cache, step: &mut Step<'_>) -> Result<Option<Record>, Stall> {
+    if offset < step.log.start() {
+        return Ok(None);
+    }
+    let batch = cache.get(offset, Need { is_parsed: true, is_sequential: false }, step)?;
+    let excerpt = batch.excerpt(std::iter::once(offset..offset + 1));
+    let first = |it| Batches::new(it).next()?.ok()?.records(DECOMPRESSED_SIZE).ok()?.next()?.ok();
+    Ok(excerpt.and_then(first))
+}
+
+fn headers(
+    key: &StateKey,
+    topic: &str,
+    offset: u64,
+    failure: Failure,
+) -> [(Str, Option<Bytes>); 6] {
+    let message = match failure.is_rejected {
+        true => "Offset rejected by client.",
+        false => "Offset delivery count exceeded the threshold.",
+    };
+    [
+        ("__dlq.errors.topic", topic.to_owned()),
+        ("__dlq.errors.partition", key.partition.to_string()),
+        ("__dlq.errors.offset", offset.to_string()),
+        ("__dlq.errors.group", key.group.to_string()),
+        ("__dlq.errors.delivery.count", failure.delivery_count.to_string()),
+        ("__dlq.errors.message", message.to_owned()),
+    ]
+    .map(|(name, value)| (Str::from_static(name), Some(value.into())))
+}

@@ -1,0 +1,186 @@
+//! The loaded state of a share partition, and the search for the next record to deliver.
+
+use std::ops::Range;
+
+use synod_cluster::kafka_config::ShareSettings;
+use synod_cluster::planted::{PlantedBug, is_planted};
+
+use super::cache::{Cache, Need, Stall};
+use super::context::Step;
+use super::key_order::KeyOrder;
+use super::records::{Attempts, Records};
+
+/// Most offsets that get a state, or a key, at once.
+const CHUNK: u64 = 4096;
+
+/// With this many records in backoff, or ranges of unwritten dead letters, no record is delivered
+/// for the first time. Together with the look-ahead, these bound the size of the stored state.
+const MAX_RETRYING: u64 = 1 << 15;
+const MAX_ARCHIVING_RANGES: usize = 1 << 13;
+
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    pub(super) records: Records,
+    /// Only with `share.ordering=key`. It is derived from `records` and the log.
+    pub(super) order: Option<KeyOrder>,
+}
+
+/// What a search reads with.
+#[derive(Debug)]
+pub(super) struct Search<'a, 'b> {
+    pub(super) cache: &'a mut Cache,
+    pub(super) settings: &'a ShareSettings,
+    pub(super) step: &'a mut Step<'b>,
+}
+
+/// Available records of one batch with the same attempts.
+#[derive(Clone, Debug)]
+pub(super) struct Piece {
+    pub(super) offsets: Range<u64>,
+    pub(super) attempts: Attempts,
+    pub(super) batch: Range<u64>,
+}
+
+impl Search<'_, '_> {
+    /// The end of the offsets that the group may read.
+    fn end(&self) -> u64 {
+        if self.settings.read_committed { self.step.stable_end } else { self.step.high_watermark }
+    }
+
+    /// Whether the first of these offsets has a record for this group, the end of the offsets for
+    /// which that is the same, and the offsets of their batch.
+    fn run(&mut self, offsets: &Range<u64>, need: Need) -> Result<(bool, u64, Range<u64>), Stall> {
+        let batch = self.cache.get(offsets.start, need, self.step)?;
+        let hides_aborted =
+            self.settings.read_committed && !is_planted(PlantedBug::AbortedJobDelivered);
+        if hides_aborted && batch.is_aborted(self.step.log) {
+            return Ok((false, offsets.end.min(batch.offsets().end), batch.offsets()));
+        }
+        let (has_records, end) = batch.run(offsets);
+        Ok((has_records, end, batch.offsets()))
+    }
+}
+
+impl Queue {
+    /// An estimate of its memory.
+    pub(super) fn size(&self) -> usize {
+        96 * self.records.range_count() + self.order.as_ref().map_or(0, KeyOrder::size)
+    }
+
+    /// Applies the settings, the log's start and the timers. Returns whether deliveries must wait
+    /// for the next write, because ordering by key rests on a change that is not durable yet.
+    pub(super) fn update(&mut self, settings: &ShareSettings, step: &mut Step<'_>) -> bool {
+        let is_switched = settings.ordered_by_key != self.order.is_some();
+        if is_switched {
+            self.order = settings.ordered_by_key.then(KeyOrder::default);
+            self.records.is_dirty = true;
+        }
+        self.records.expire(settings, step.now.mono_ms);
+        let has_skipped = self.records.skip(&(0..step.log.start()));
+        let returned = std::mem::take(&mut self.records.returned);
+        let Some(order) = &mut self.order else { return false };
+        returned.iter().for_each(|offsets| order.handle_returned(offsets.clone()));
+        for (bug, ranges) in [
+            (PlantedBug::KeyUnblockedEarly, &self.records.ended),
+            (PlantedBug::ReleaseUnblocksKey, &returned),
+        ] {
+            if is_planted(bug) {
+                order.handle_ended(ranges, &self.records, 0);
+            }
+        }
+        is_switched || has_skipped
+    }
+
+    /// The first records within `offsets` that may be delivered.
+    pub(super) fn next(
+        &mut self,
+        offsets: Range<u64>,
+        search: &mut Search<'_, '_>,
+    ) -> Result<Option<Piece>, Stall> {
+        let (mut from, until) = (offsets.start, offsets.end.min(search.end()));
+        let is_full = self.records.retrying.offset_count() >= MAX_RETRYING
+            || self.records.archiving.range_count() >= MAX_ARCHIVING_RANGES;
+        loop {
+            let Some((offsets, attempts)) = self.next_available(from) else {
+                if self.look_ahead(until, is_full, search)? {
+                    continue;
+                }
+                return Ok(None);
+            };
+            if offsets.start >= until {
+                return Ok(None);
+            }
+            if is_full && attempts.count == 0 {
+                from = offsets.end;
+                continue;
+            }
+            let need = Need { is_parsed: false, is_sequential: false };
+            let (has_records, end, batch) = search.run(&offsets, need)?;
+            if has_records {
+                return Ok(Some(Piece { offsets: offsets.start..end, attempts, batch }));
+            }
+            self.records.skip(&(offsets.start..end));
+        }
+    }
+
+    fn next_available(&mut self, from: u64) -> Option<(Range<u64>, Attempts)> {
+        let available = &self.records.available;
+        let Some(order) = &mut self.order else {
+            return available.next(from).map(|(offsets, attempts)| (offsets, *attempts));
+        };
+        loop {
+            let (ready, ()) = order.ready.next(from)?;
+            if let Some((offsets, attempts)) = available.within(ready.clone()).next() {
+                return Some((offsets, *attempts));
+            }
+            order.ready.remove(&ready);
+        }
+    }
+
+    /// Learns the keys of more records, or else makes more records available. Returns whether it
+    /// has advanced.
+    fn look_ahead(
+        &mut self,
+        until: u64,
+        is_full: bool,
+        search: &mut Search<'_, '_>,
+    ) -> Result<bool, Stall> {
+        let may_grow = !is_full && self.size() < search.step.max_size;
+        let (records, step) = (&mut self.records, &mut *search.step);
+        let need = Need { is_parsed: self.order.is_some(), is_sequential: true };
+        if let Some(order) = &mut self.order {
+            let open = records.next_open(order.end.max(step.log.start()));
+            if open.as_ref().map_or(records.end, |it| it.start) >= until {
+                return Ok(false);
+            }
+            if order.look_ahead_ms() > step.now.mono_ms {
+                step.wake_at(order.look_ahead_ms());
+                return Ok(false);
+            }
+            if let Some(open) = open {
+                let batch = search.cache.get(open.start, need, step)?;
+                let (has_records, end) = batch.run(&open);
+                let end = end.min(open.start + CHUNK);
+                order.push(open.start, batch.keys(open.start..end));
+                order.has_new_gap |= !has_records && records.skip(&(open.start..end));
+                step.spend(64 * (end - open.start) as usize);
+                return if step.has_effort() { Ok(true) } else { Err(Stall::Pending) };
+            }
+        }
+        if records.end >= until || !may_grow {
+            return Ok(false);
+        }
+        let (has_records, end, batch) = search.run(&(records.end..u64::MAX), need)?;
+        if let Some(order) = self.order.as_mut().filter(|_| !has_records) {
+            order.has_new_gap |= search.cache.get(records.end, need, search.step)?.is_compacted();
+        }
+        match has_records {
+            true => records.extend(end.min(records.end + CHUNK)),
+            false => records.end = end,
+        }
+        if !has_records && end == batch.end {
+            search.cache.remove(end);
+        }
+        Ok(true)
+    }
+}

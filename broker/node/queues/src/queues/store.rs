@@ -1,0 +1,198 @@
+//! The calls that read and write the state of a share partition at its group coordinator.
+//!
+//! One call is in flight at a time, and each write holds the whole state. So one write covers all
+//! acknowledgements that arrived during the previous one, and a failed write is simply followed by
+//! the next.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use synod_cluster::reply::Reply;
+use synod_groups::groups::partition_state::{
+    PartitionState, ReadState, StateCounts, StateKey, StateRead, WriteState,
+};
+
+use super::QueueError;
+use super::context::{Command, Step};
+use super::records::Records;
+
+/// Longest time for which an acknowledgement waits for its write: Kafka's write timeout.
+const ACK_TIMEOUT_MS: u64 = 5000;
+
+/// Delay of a write that only updates the start offset or the counts for display.
+const LAZY_WRITE_MS: u64 = 1000;
+
+/// While fetches arrive, the coordinator is asked this often whether the state was reset.
+const CHECK_INTERVAL_MS: u64 = 10_000;
+
+/// The delay before a repeated call grows by this much with each failure, up to the maximum.
+const RETRY_STEP_MS: u64 = 10;
+const RETRY_MAX_MS: u64 = 2000;
+
+#[derive(Debug)]
+struct PendingAck {
+    call: u64,
+    deadline_ms: u64,
+    reply: Reply<Result<(), QueueError>>,
+}
+
+#[derive(Debug)]
+pub(super) struct Store {
+    pub(super) key: StateKey,
+    round: u32,
+    /// The state epoch, which a reset or a deletion changes.
+    pub(super) epoch: u64,
+    sequence: u64,
+    /// Calls are numbered from 1. These are the last one sent, the last one that succeeded, and the
+    /// last one that a fetch waits for.
+    sent: u64,
+    pub(super) succeeded: u64,
+    wanted: u64,
+    pub(super) is_calling: bool,
+    failure_count: u64,
+    /// When the last call ended.
+    returned_ms: u64,
+    /// The start offset and the counts of the last write, and when the next one is due.
+    shown: (u64, StateCounts),
+    lazy_write_ms: Option<u64>,
+    /// The ends of records that the next successful write makes durable.
+    ended: Vec<Range<u64>>,
+    acks: VecDeque<PendingAck>,
+}
+
+impl Store {
+    pub(super) fn new(key: StateKey, round: u32) -> Store {
+        Store {
+            key,
+            round,
+            epoch: 0,
+            sequence: 0,
+            sent: 0,
+            succeeded: 0,
+            wanted: 0,
+            is_calling: false,
+            failure_count: 0,
+            returned_ms: 0,
+            shown: Default::default(),
+            lazy_write_ms: None,
+            ended: Vec::new(),
+            acks: VecDeque::new(),
+        }
+    }
+
+    pub(super) fn is_failing(&self) -> bool {
+        self.failure_count > 0
+    }
+
+    /// The number of the next call. It is a write if the records are dirty.
+    pub(super) fn next_call(&self) -> u64 {
+        self.sent + 1
+    }
+
+    /// Makes sure that the state epoch is checked now, or soon enough.
+    pub(super) fn check(&mut self, is_urgent: bool, now_ms: u64) {
+        if is_urgent || (!self.is_calling && now_ms >= self.returned_ms + CHECK_INTERVAL_MS) {
+            self.wanted = self.next_call();
+        }
+    }
+
+    /// Responds when the next call, which must be a write, or a later one has succeeded.
+    pub(super) fn confirm(&mut self, reply: Reply<Result<(), QueueError>>, now_ms: u64) {
+        let (call, deadline_ms) = (self.next_call(), now_ms + ACK_TIMEOUT_MS);
+        self.acks.push_back(PendingAck { call, deadline_ms, reply });
+    }
+
+    /// Times out acknowledgements, and makes the next call. It reads only while the state is
+    /// wanted, because a read creates a deleted state again.
+    pub(super) fn step(
+        &mut self,
+        state: Option<(&mut Records, StateCounts)>,
+        may_read: bool,
+        step: &mut Step<'_>,
+    ) {
+        let now_ms = step.now.mono_ms;
+        while self.acks.front().is_some_and(|it| it.deadline_ms <= now_ms) {
+            self.respond(Err(QueueError::TimedOut));
+        }
+        self.acks.front().into_iter().for_each(|it| step.wake_at(it.deadline_ms));
+        if self.is_calling {
+            return;
+        }
+        let retry_ms = self.returned_ms + RETRY_MAX_MS.min(self.failure_count * RETRY_STEP_MS);
+        if now_ms < retry_ms {
+            return step.wake_at(retry_ms);
+        }
+        let must_read = state.is_none() || self.wanted > self.succeeded || self.is_failing();
+        let command = match state.and_then(|(records, counts)| self.write(records, counts, step)) {
+            Some(write) => Command::Write(write),
+            None if may_read && must_read => {
+                Command::Read(ReadState { key: self.key.clone(), round: self.round })
+            }
+            None => return,
+        };
+        (self.sent, self.is_calling) = (self.sent + 1, true);
+        step.commands.push(command);
+    }
+
+    fn write(
+        &mut self,
+        records: &mut Records,
+        counts: StateCounts,
+        step: &mut Step<'_>,
+    ) -> Option<WriteState> {
+        let (start_offset, now_ms) = (records.start(), step.now.mono_ms);
+        if !records.is_dirty {
+            if self.shown == (start_offset, counts) {
+                self.lazy_write_ms = None;
+                return None;
+            }
+            let due_ms = *self.lazy_write_ms.get_or_insert(now_ms + LAZY_WRITE_MS);
+            if now_ms < due_ms {
+                step.wake_at(due_ms);
+                return None;
+            }
+        }
+        (self.shown, self.lazy_write_ms) = ((start_offset, counts), None);
+        records.is_dirty = false;
+        self.ended.append(&mut records.ended);
+        // The clock puts it above the writes of an earlier service of this round, which may still
+        // be in flight.
+        self.sequence = (self.sequence + 1).max(now_ms << 10);
+        let state = PartitionState { start_offset, data: records.encode(step.now), counts };
+        let Store { round, epoch, sequence, .. } = *self;
+        Some(WriteState { key: self.key.clone(), round, epoch, sequence, state })
+    }
+
+    /// Returns the records whose end has become durable.
+    pub(super) fn handle_success(&mut self, now_ms: u64) -> Vec<Range<u64>> {
+        (self.is_calling, self.failure_count, self.returned_ms) = (false, 0, now_ms);
+        self.succeeded = self.sent;
+        while self.acks.front().is_some_and(|it| it.call <= self.succeeded) {
+            self.respond(Ok(()));
+        }
+        std::mem::take(&mut self.ended)
+    }
+
+    pub(super) fn handle_failure(&mut self, now_ms: u64) {
+        (self.is_calling, self.returned_ms) = (false, now_ms);
+        self.failure_count += 1;
+    }
+
+    /// Continues from a stored state.
+    pub(super) fn adopt(&mut self, read: &StateRead) {
+        (self.epoch, self.sequence) = (read.epoch, self.sequence.max(read.sequence));
+        self.shown = read.state.as_ref().map(|it| (it.start_offset, it.counts)).unwrap_or_default();
+    }
+
+    /// Gives up on what is not durable.
+    pub(super) fn abandon(&mut self, error: QueueError) {
+        self.ended.clear();
+        self.acks.drain(..).for_each(|it| it.reply.send(Err(error)));
+    }
+
+    fn respond(&mut self, result: Result<(), QueueError>) {
+        if let Some(ack) = self.acks.pop_front() {
+            ack.reply.send(result);
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! The scheduler as a service that is attached to every replica of a scheduled topic.
+
+use std::sync::Arc;
+
+use synod_cluster::metadata::named;
+use synod_cluster::planted::{PlantedBug, is_planted};
+use synod_cluster::state_log::Unserved;
+use synod_replica::attached::{Attached, AttachedKind, Context, Next, NoRequest};
+use synod_replica::calls::Port;
+use synod_replica::memory::{Budget, Charge};
+use synod_replica::partition::{PartitionView, Schedule, ScheduleStatus};
+
+use super::leader::Leader;
+use super::tail::Tail;
+
+/// The longest time between two looks at the wall clock.
+const MAX_SLEEP_MS: u64 = 1000;
+
+/// A fault is reported when records have waited this long. Failovers take less.
+const BLOCKED_MS: u64 = 3000;
+
+/// The scheduler, for a shard's list of attached services.
+pub fn kind(budget: Arc<Budget>) -> AttachedKind {
+    AttachedKind::on_topics(
+        |config| config.schedule_target.is_some(),
+        move |port, context| Scheduler {
+            view: context.view.clone(),
+            tail: Tail::new(port.clone(), Charge::new(&budget)),
+            port,
+            leader: None,
+            is_blocked: false,
+        },
+    )
+}
+
+#[derive(Debug)]
+struct Scheduler {
+    view: Arc<PartitionView>,
+    port: Port,
+    tail: Tail,
+    leader: Option<Leader>,
+    is_blocked: bool,
+}
+
+impl Attached for Scheduler {
+    type Request = NoRequest;
+
+    fn handle(&mut self, _: NoRequest, _: &Context<'_>) {}
+
+    fn step(&mut self, context: &Context<'_>) -> Next {
+        let (now_ms, time_ms) =
+            (context.now.mono_ms, context.now.earliest_ms().max(0).cast_unsigned());
+        if self.leader.as_ref().map(Leader::round) != context.round {
+            self.leader = context.round.map(|round| Leader::new(&self.port, round));
+        }
+        let tail = &mut self.tail;
+        tail.poll(context);
+        let may_index = self.leader.as_ref().is_none_or(Leader::may_index);
+        tail.is_paused = tail.is_out_of_memory() || !may_index;
+        let mut timer_ms = now_ms + MAX_SLEEP_MS;
+        match &mut self.leader {
+            Some(leader) => timer_ms = timer_ms.min(leader.step(tail, context, time_ms)),
+            None => tail.peek(context, time_ms),
+        }
+        tail.scan(context);
+        if tail.index.sweep() || self.leader.take_if(|leader| leader.is_fenced()).is_some() {
+            timer_ms = now_ms;
+        }
+        self.publish(now_ms);
+        Next::At(timer_ms)
+    }
+
+    fn retention_floor(&self) -> u64 {
+        match is_planted(PlantedBug::PendingRecordExpired) {
+            true => self.tail.index.end(),
+            false => self.tail.index.cursor().start,
+        }
+    }
+
+    fn stop(self, _: Unserved) {
+        self.view.set_schedule(None);
+    }
+}
+
+impl Scheduler {
+    /// Updates what producers and operators see.
+    fn publish(&mut self, now_ms: u64) {
+        let Tail { index, charge, fault, .. } = &self.tail;
+        charge.set((index.size() + self.leader.as_ref().map_or(0, Leader::size)) as u64);
+        let status = self.leader.as_ref().map(|leader| {
+            let late_ms = leader.late_ms(now_ms);
+            let fault = fault.as_ref().or(leader.fault()).filter(|_| late_ms >= BLOCKED_MS);
+            ScheduleStatus {
+                pending: (index.count() + leader.stored_count()) as u64,
+                next_due_ms: index.next_due_ms(),
+                late_ms,
+                delivered: leader.outbox.delivered,
+                blocked: fault.cloned(),
+            }
+        });
+        let blocked = status.as_ref().and_then(|status| status.blocked.as_ref());
+        let partition = named(self.view.key());
+        match blocked {
+            Some(reason) if !self.is_blocked => tracing::warn!(
+                %partition, %reason,
+                "scheduled delivery is blocked; keeping the due records and retrying"
+            ),
+            None if self.is_blocked && status.is_some() => {
+                tracing::info!(%partition, "scheduled delivery has resumed");
+            }
+            _ => {}
+        }
+        self.is_blocked = blocked.is_some();
+        self.view.set_schedule(Some(Schedule { charge: charge.clone(), status }));
+    }
+}

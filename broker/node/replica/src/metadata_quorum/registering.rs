@@ -1,0 +1,132 @@
+//! Registers this broker's incarnation with the controller, and retries until that succeeds.
+
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, TryRecvError};
+
+use synod_cluster::controller::{Answer, Ask, ControllerRequest, RegisterBroker};
+use synod_cluster::metadata::image::BrokerImage;
+use synod_cluster::metadata::{AdminError, AdminErrorKind, MetadataImage};
+use synod_cluster::state_log::NotDone;
+use synod_log::data_dir::Starts;
+
+use crate::messages::Incarnation;
+use crate::partition::PartitionError;
+
+/// Time between two attempts.
+const RETRY_TICKS: u64 = 10;
+
+/// Registers one start of the broker, again and again until the image has it. The data directory
+/// remembers by which starts the cluster may know it.
+#[derive(Debug)]
+pub(super) struct Registering {
+    registration: RegisterBroker,
+    starts: Arc<Starts>,
+    tick: u64,
+    due_tick: u64,
+    asked: Option<Receiver<Result<Answer, NotDone>>>,
+    refusal: Option<AdminError>,
+}
+
+impl Registering {
+    pub(super) fn new(registration: RegisterBroker, starts: Arc<Starts>) -> Registering {
+        Registering { registration, starts, tick: 0, due_tick: 0, asked: None, refusal: None }
+    }
+
+    pub(super) fn incarnation(&self) -> Incarnation {
+        let RegisterBroker { start, incarnation, .. } = &self.registration;
+        Incarnation { start: *start, random: incarnation.0 }
+    }
+
+    /// Why this start is not taken for good.
+    pub(super) fn refusal(&self) -> Option<&AdminError> {
+        self.refusal.as_ref()
+    }
+
+    /// A tick passed, with or without a controller to ask. Returns the request to make, if it is
+    /// time.
+    ///
+    /// # Errors
+    /// The device failed.
+    pub(super) fn handle_tick(
+        &mut self,
+        image: &MetadataImage,
+        has_controller: bool,
+    ) -> Result<Option<ControllerRequest>, PartitionError> {
+        self.tick += 1;
+        self.take_answer();
+        if has_controller && self.tick >= self.due_tick { self.ask(image) } else { Ok(None) }
+    }
+
+    /// Asks now: the controller is this broker itself.
+    ///
+    /// # Errors
+    /// The device failed.
+    pub(super) fn hurry(
+        &mut self,
+        image: &MetadataImage,
+    ) -> Result<Option<ControllerRequest>, PartitionError> {
+        self.take_answer();
+        self.ask(image)
+    }
+
+    fn ask(&mut self, image: &MetadataImage) -> Result<Option<ControllerRequest>, PartitionError> {
+        let own = self.incarnation();
+        let known = image.broker(self.registration.broker).map(BrokerImage::registered);
+        if let Some(known) = known {
+            is_noted(self.starts.confirm(known))?;
+        }
+        let is_registered = known == Some(own.into()) && !self.is_underrated(image);
+        if is_registered || self.asked.is_some() || self.refusal.is_some() {
+            return Ok(None);
+        }
+        // The cluster may know this start as soon as it is asked, whether or not it answers.
+        if !is_noted(self.starts.add(own.into()))? {
+            return Ok(None);
+        }
+        let (request, answer) =
+            ControllerRequest::new(Ask::RegisterBroker(self.registration.clone()));
+        self.asked = Some(answer);
+        Ok(Some(request))
+    }
+
+    /// Whether the cluster believes that this broker understands less than it does: an older
+    /// controller registered it, which did not look at that. The present one does, or is this one.
+    fn is_underrated(&self, image: &MetadataImage) -> bool {
+        let RegisterBroker { broker, level, .. } = self.registration;
+        let known = |id| image.broker(id).map_or(0, |known| known.level);
+        let controller = image.controller_id();
+        known(broker) < level && controller.is_some_and(|it| it == broker || known(it) >= level)
+    }
+
+    fn take_answer(&mut self) {
+        let Some(answer) = &mut self.asked else { return };
+        let outcome = match answer.try_recv() {
+            Err(TryRecvError::Empty) => return,
+            Err(TryRecvError::Disconnected) => Err(NotDone::Unknown),
+            Ok(outcome) => outcome,
+        };
+        self.asked = None;
+        self.due_tick = self.tick + RETRY_TICKS;
+        match outcome {
+            Ok(Answer::Done(Ok(()))) => {}
+            Ok(Answer::Done(Err(error))) if error.kind == AdminErrorKind::StaleIncarnation => {
+                tracing::error!(
+                    %error,
+                    "the controller rejected this broker's registration; stopping"
+                );
+                self.refusal = Some(error);
+            }
+            outcome => tracing::debug!(?outcome, "this broker is not registered yet; retrying"),
+        }
+    }
+}
+
+/// Whether a note was taken; a full disk may take it later.
+pub(super) fn is_noted(result: io::Result<()>) -> Result<bool, PartitionError> {
+    match result {
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() == ErrorKind::StorageFull => Ok(false),
+        Err(error) => Err(PartitionError::Starts(error)),
+    }
+}

@@ -1,0 +1,197 @@
+//! Monitors brokers and partition leaders while this broker is the controller.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+
+use synod_cluster::controller::pacing::Pacing;
+use synod_cluster::controller::request::{Resign, ResignReason, Resigned};
+use synod_cluster::controller::undelete::Purger;
+use synod_cluster::controller::{
+    Ask, Census, ControllerContext, Resignations, failover, should_yield,
+};
+use synod_cluster::failure_detection::connectivity::Connectivity;
+use synod_cluster::metadata::{MetadataImage, MetadataRecord, TopicId};
+use synod_cluster::state_log::StateLog;
+
+use super::rebalancer::Rebalancer;
+
+/// A resignation holds for this long unless it is said again.
+const RESIGNATION_TICKS: u64 = 40;
+
+/// What the controller remembers of what it did and heard. Drive it with ticks and decided records.
+#[derive(Debug, Default)]
+pub(super) struct Supervisor {
+    tick: u64,
+    pacing: Pacing,
+    resignations: Resignations,
+    census: Census,
+    purger: Purger,
+    /// Something may have changed since the last look.
+    due: bool,
+    pub(super) rebalancer: Rebalancer,
+    /// Records of a failover are on their way.
+    in_flight: Arc<AtomicBool>,
+    /// Another broker would be the better controller.
+    yielding: bool,
+}
+
+impl Supervisor {
+    pub(super) fn handle_tick(&mut self) {
+        self.tick += 1;
+        self.pacing.handle_tick();
+        self.due = true;
+    }
+
+    /// A record was decided while this broker leads.
+    pub(super) fn handle_decided(&mut self, record: &MetadataRecord) {
+        self.rebalancer.handle_decided(record);
+        match record {
+            MetadataRecord::LeaderAssigned { topic, partition, .. } => {
+                self.pacing.note_assigned(topic.partition(*partition));
+                // One batch may not have been all.
+                self.due = true;
+            }
+            // It begins a round as well, but because somebody wants it: the next leader that fails
+            // is replaced at once.
+            MetadataRecord::ReplicasChanged { .. } => self.due = true,
+            MetadataRecord::BrokerLost { broker, .. } => {
+                self.pacing.note_lost(*broker);
+                self.due = true;
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn handle_lost_leadership(&mut self) {
+        self.resignations.clear();
+        self.in_flight = Arc::default();
+        self.yielding = false;
+    }
+
+    /// Whether others should stand for election, although this broker reaches a majority.
+    pub(super) fn is_yielding(&self) -> bool {
+        self.yielding
+    }
+
+    /// Looks at a request before it is carried out: some are for the supervisor.
+    pub(super) fn prepare(&mut self, ask: &mut Ask, image: &MetadataImage) {
+        match ask {
+            Ask::Resign(resign) => self.note_resignations(resign, image),
+            // What moved lately is left where it is.
+            Ask::ReturnLeadership(nominated) => nominated
+                .partitions
+                .retain(|it| self.pacing.is_quiet(it.topic.partition(it.partition))),
+            Ask::NoteSizes(sizes) => self.rebalancer.handle_sizes(sizes),
+            Ask::Operate(it) => it.survey = self.rebalancer.survey(),
+            Ask::ShutDown(it) => self.pacing.note_leaving(it.broker, it.incarnation),
+            _ => {}
+        }
+    }
+
+    fn note_resignations(&mut self, resign: &Resign, image: &MetadataImage) {
+        let until_tick = self.tick + RESIGNATION_TICKS;
+        for (topic, partition, round, reason) in &resign.partitions {
+            let (broker, round, reason) = (resign.broker, *round, *reason);
+            let resigned = Resigned { broker, round, reason, until_tick };
+            if image.partition(*topic, *partition).is_some_and(|known| resigned.is_of(known)) {
+                if matches!(reason, ResignReason::Faulty | ResignReason::PromisesMissing) {
+                    self.pacing.note_unfit(topic.partition(*partition), broker);
+                }
+                self.resignations.insert(topic.partition(*partition), resigned);
+                self.due = true;
+            }
+        }
+    }
+
+    /// Proposes what the state of the cluster asks for, if anything.
+    pub(super) fn supervise(
+        &mut self,
+        log: &mut StateLog<MetadataImage>,
+        connectivity: &Connectivity,
+        context: &ControllerContext,
+    ) {
+        if !self.due || self.in_flight.load(Relaxed) {
+            return;
+        }
+        self.due = false;
+        let image = log.state();
+        let tick = self.tick;
+        let yielding = should_yield(image, connectivity);
+        if yielding && !self.yielding {
+            tracing::info!(
+                "this controller cannot reach the broker that must lead a partition; letting \
+                 another voter take over"
+            );
+        }
+        self.yielding = yielding;
+        self.resignations.retain(|key, resigned| {
+            let known = image.partition(TopicId::of(*key), key.partition);
+            resigned.until_tick > tick && known.is_some_and(|known| resigned.is_of(known))
+        });
+        let census = &mut self.census;
+        let mut records = failover(image, connectivity, &self.pacing, &self.resignations, census);
+        if records.is_empty() {
+            records = self.purger.check(tick, image, context);
+        }
+        if records.is_empty() {
+            records = self.rebalancer.look(tick, image, connectivity, context, census);
+        }
+        if records.is_empty() {
+            return;
+        }
+        report(&records);
+        self.in_flight.store(true, Relaxed);
+        let in_flight = Arc::clone(&self.in_flight);
+        log.submit(
+            // Requests before this one may have changed what was planned for.
+            move |image: &MetadataImage| {
+                let mut ahead = image.clone();
+                let mut records = records;
+                records.retain(|record| !purges_restored_topic(image, record));
+                records.retain(|record| ahead.apply(ahead.end(), record).is_ok());
+                (records, ())
+            },
+            move |outcome| {
+                if let Err(reason) = outcome {
+                    tracing::warn!(
+                        %reason,
+                        "cannot write a failover to the metadata log; the controller will retry"
+                    );
+                }
+                in_flight.store(false, Relaxed);
+            },
+        );
+    }
+}
+
+fn purges_restored_topic(image: &MetadataImage, record: &MetadataRecord) -> bool {
+    matches!(record, MetadataRecord::TopicDeleted { topic } if image.topic_by_id(*topic).is_some())
+}
+
+/// Tells the operator.
+fn report(records: &[MetadataRecord]) {
+    let (mut assignments, mut moves) = (0, 0);
+    for record in records {
+        match record {
+            MetadataRecord::BrokerLost { broker, .. } => {
+                tracing::warn!(
+                    %broker,
+                    "lost contact with a broker; moving its leaderships to other replicas"
+                );
+            }
+            MetadataRecord::BrokerReturned { broker, .. } => {
+                tracing::info!(%broker, "a lost broker is reachable again");
+            }
+            MetadataRecord::LeaderAssigned { .. } => assignments += 1,
+            MetadataRecord::ReplicasChanged { .. } => moves += 1,
+            _ => {}
+        }
+    }
+    if assignments > 0 {
+        tracing::info!(assignments, "assigned new partition leaders");
+    }
+    if moves > 0 {
+        tracing::info!(partitions = moves, "changed the replicas of partitions");
+    }
+}

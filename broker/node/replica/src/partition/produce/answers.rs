@@ -1,0 +1,160 @@
+//! Produce and DeleteRecords requests that wait for their required durability.
+
+use std::collections::VecDeque;
+
+use synod_cluster::reply::Reply;
+
+use crate::partition::{Acks, AppendError, AppendSlot, Appended};
+
+/// Maximum number of pending DeleteRecords requests per partition.
+const WAITING_DELETIONS: usize = 1024;
+
+/// A producer's batch that is in the log but not yet durable enough to be acknowledged.
+#[derive(Debug)]
+pub(crate) struct Waiting {
+    pub(crate) end: u64,
+    pub(crate) slot: AppendSlot,
+    pub(crate) appended: Appended,
+}
+
+/// A request that waits until the records before `end` are deleted.
+#[derive(Debug)]
+struct Deletion {
+    end: u64,
+    reply: DeleteReply,
+}
+
+/// The pending client requests of one replica.
+#[derive(Debug, Default)]
+pub(crate) struct Answers {
+    /// Producers that wait for the decision (`acks=all`), by offset.
+    undecided: VecDeque<Waiting>,
+    /// Producers that wait for the leader's own sync (`acks=1`), by offset.
+    unsynced: VecDeque<Waiting>,
+    deletions: Vec<Deletion>,
+    /// Ticks that the replica has spent without leading since the latest batch was queued.
+    pub(crate) leaderless_ticks: u32,
+}
+
+impl Answers {
+    /// Queues a batch until it is as durable as `acks` requires.
+    pub(crate) fn wait(&mut self, waiting: Waiting, acks: Acks) {
+        self.leaderless_ticks = 0;
+        match acks {
+            Acks::All => self.undecided.push_back(waiting),
+            Acks::Leader => self.unsynced.push_back(waiting),
+            Acks::None => waiting.slot.fill(Ok(waiting.appended)),
+        }
+    }
+
+    /// Queues a request to delete the records before `end`.
+    pub(crate) fn wait_for_deletion(&mut self, end: u64, reply: DeleteReply) {
+        if self.deletions.len() == WAITING_DELETIONS {
+            // Without a majority no request completes. The oldest has most likely timed out.
+            self.deletions.remove(0);
+        }
+        self.deletions.push(Deletion { end, reply });
+    }
+
+    /// Whether producers wait for the decision.
+    pub(crate) fn has_undecided(&self) -> bool {
+        !self.undecided.is_empty()
+    }
+
+    /// Releases the request memory of the batches that wait for the decision.
+    pub(crate) fn release_shares(&self) {
+        self.undecided.iter().for_each(|waiting| waiting.slot.release_share());
+    }
+
+    /// Acknowledges the batches that wait for the decision and end at or before `acked_end`.
+    pub(crate) fn acked(&mut self, acked_end: u64) {
+        answer(&mut self.undecided, acked_end, Ok);
+    }
+
+    /// Acknowledges the `acks=1` batches that end at or before `synced_end`.
+    pub(crate) fn synced(&mut self, synced_end: u64) {
+        answer(&mut self.unsynced, synced_end, Ok);
+    }
+
+    /// Makes producers that asked only for the leader's sync wait for the decision.
+    pub(crate) fn require_decision(&mut self) {
+        if !self.unsynced.is_empty() {
+            self.undecided.append(&mut self.unsynced);
+            self.undecided.make_contiguous().sort_by_key(|waiting| waiting.end);
+        }
+    }
+
+    /// Fails the batches that are decided but will not reach `min.insync.replicas` soon.
+    pub(crate) fn held_by_too_few(&mut self, decided_end: u64) {
+        let refusal = AppendError::NotEnoughReplicasAfterAppend;
+        answer(&mut self.undecided, decided_end, |_| Err(refusal));
+    }
+
+    /// Completes the deletions up to `deleted_end`, with `start` as the log start offset.
+    pub(crate) fn deleted(&mut self, deleted_end: u64, start: u64) {
+        for done in self.deletions.extract_if(.., |waiting| waiting.end <= deleted_end) {
+            done.reply.send(Ok(start));
+        }
+    }
+
+    /// Fails all pending requests: this replica will not learn in time whether a later ballot
+    /// decides its batches.
+    pub(crate) fn give_up(&mut self, decided_end: u64) {
+        self.held_by_too_few(decided_end);
+        for waiting in self.undecided.drain(..).chain(self.unsynced.drain(..)) {
+            waiting.slot.fill(Err(AppendError::Unknown));
+        }
+        self.give_up_deletions();
+    }
+
+    /// Fails the deletions, which belong to the round in which they were requested.
+    pub(crate) fn give_up_deletions(&mut self) {
+        for waiting in self.deletions.drain(..) {
+            waiting.reply.send(Err(DeletionError::NotLeader));
+        }
+    }
+
+    /// Fails the batches beyond a truncation at `end`. Other batches will take their offsets.
+    pub(crate) fn truncated(&mut self, end: u64) {
+        for queue in [&mut self.undecided, &mut self.unsynced] {
+            for waiting in std::mem::take(queue) {
+                match waiting.end <= end {
+                    true => queue.push_back(waiting),
+                    false => waiting.slot.fill(Err(AppendError::Unknown)),
+                }
+            }
+        }
+    }
+
+    /// Whether no request is pending.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.undecided.is_empty() && self.unsynced.is_empty() && self.deletions.is_empty()
+    }
+}
+
+/// Completes the batches at the front of a queue that end at or before `end`.
+fn answer(
+    queue: &mut VecDeque<Waiting>,
+    end: u64,
+    outcome: impl Fn(Appended) -> Result<Appended, AppendError>,
+) {
+    while queue.front().is_some_and(|waiting| waiting.end <= end)
+        && let Some(Waiting { slot, appended, .. }) = queue.pop_front()
+    {
+        slot.fill(outcome(appended));
+    }
+}
+
+/// Reply channel of a deletion. Carries the new log start offset.
+pub type DeleteReply = Reply<Result<u64, DeletionError>>;
+
+/// Why a deletion failed, or why its outcome is unknown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DeletionError {
+    #[error("this broker has no replica of the partition")]
+    NotHosted,
+    #[error("this broker is not the partition's leader")]
+    NotLeader,
+    #[error("the offset is beyond the high watermark")]
+    OutOfRange,
+}

@@ -1,0 +1,171 @@
+//! Tracks the in-sync replicas (ISR): the followers that keep up with their leader.
+//!
+//! Safety does not depend on the ISR. It is used to reject produce requests under
+//! `min.insync.replicas`, for metrics, and to decide whether a replica may take leadership back.
+
+use synod_cluster::limits::{IN_SYNC_LAG_TICKS, LAGGING_TICKS};
+use synod_paxos::{FollowerStatus, NodeId};
+
+/// The followers of a leader, as of the last tick.
+#[derive(Debug)]
+pub(crate) struct InSync {
+    /// The topic's `min.insync.replicas`.
+    min_count: u32,
+    /// One of two replicas is absent, and the other continues as the only voter.
+    pub(crate) has_absent: bool,
+    /// The size of the replica set that this replica was last assigned to lead.
+    voter_count: u8,
+    followers: Vec<Follower>,
+    /// The decided end at the previous tick. A follower that has reached it is caught up.
+    decided_before: u64,
+}
+
+#[derive(Debug)]
+struct Follower {
+    node: NodeId,
+    in_contact: bool,
+    /// Ticks since it last held everything that was decided one tick earlier.
+    behind_ticks: u32,
+    /// Consecutive ticks for which it has been caught up.
+    caught_up_ticks: u32,
+}
+
+impl InSync {
+    pub(crate) fn new(min_count: u32) -> InSync {
+        let followers = Vec::new();
+        InSync { min_count, has_absent: false, voter_count: 1, followers, decided_before: 0 }
+    }
+
+    pub(crate) fn set_min_count(&mut self, min_count: u32) {
+        self.min_count = min_count;
+    }
+
+    pub(crate) fn set_voter_count(&mut self, count: usize) {
+        self.voter_count = u8::try_from(count).unwrap_or(u8::MAX);
+    }
+
+    /// Number of replicas that must hold a batch before it is acknowledged.
+    pub(crate) fn needed(&self) -> usize {
+        let most = if self.has_absent { self.voter_count.max(2) } else { self.voter_count };
+        (self.min_count as usize).min(most.into())
+    }
+
+    /// Whether every decided batch is on enough replicas.
+    pub(crate) fn is_majority_enough(&self) -> bool {
+        self.needed() <= usize::from(self.voter_count) / 2 + 1
+    }
+
+    /// Forgets the followers: this replica does not lead.
+    pub(crate) fn clear(&mut self) {
+        self.followers.clear();
+    }
+
+    /// Updates the followers' progress. `ticks` is the time since the last update, and may be zero.
+    /// A follower that has been silent for `silent_ticks` is out of contact.
+    pub(crate) fn watch(
+        &mut self,
+        statuses: &[(NodeId, FollowerStatus)],
+        decided_end: u64,
+        silent_ticks: u64,
+        ticks: u32,
+    ) {
+        let wanted = if ticks == 0 { decided_end } else { self.decided_before };
+        self.followers.retain(|known| statuses.iter().any(|(node, _)| *node == known.node));
+        for (node, status) in statuses {
+            let place = self.followers.iter().position(|known| known.node == *node);
+            let place = place.unwrap_or_else(|| {
+                self.followers.push(Follower {
+                    node: *node,
+                    in_contact: false,
+                    behind_ticks: IN_SYNC_LAG_TICKS,
+                    caught_up_ticks: 0,
+                });
+                self.followers.len() - 1
+            });
+            let follower = &mut self.followers[place];
+            follower.in_contact = status.silent_ticks < silent_ticks;
+            if follower.in_contact && status.match_end.is_some_and(|end| end >= wanted) {
+                follower.behind_ticks = 0;
+                follower.caught_up_ticks = follower.caught_up_ticks.saturating_add(ticks);
+            } else {
+                follower.behind_ticks = follower.behind_ticks.saturating_add(ticks);
+                follower.caught_up_ticks = 0;
+            }
+        }
+        if ticks > 0 {
+            self.decided_before = decided_end;
+        }
+    }
+
+    /// Number of in-sync voters, including the leader.
+    pub(crate) fn count(&self, is_voter: impl Fn(NodeId) -> bool) -> usize {
+        let keeps_up = |follower: &&Follower| {
+            follower.in_contact
+                && follower.behind_ticks < IN_SYNC_LAG_TICKS
+                && is_voter(follower.node)
+        };
+        1 + self.followers.iter().filter(keeps_up).count()
+    }
+
+    /// The followers that are reported to operators as lagging.
+    pub(crate) fn lagging(&self) -> impl Iterator<Item = NodeId> + '_ {
+        let lags = |it: &&Follower| !it.in_contact || it.behind_ticks >= LAGGING_TICKS;
+        self.followers.iter().filter(lags).map(|follower| follower.node)
+    }
+
+    /// Whether a follower has been silent for so long that further ticks cannot change its state.
+    pub(crate) fn is_down(&self, node: NodeId) -> bool {
+        let is_down = |it: &Follower| !it.in_contact && it.behind_ticks >= IN_SYNC_LAG_TICKS;
+        self.followers.iter().any(|follower| follower.node == node && is_down(follower))
+    }
+
+    /// Consecutive ticks for which a follower has been caught up.
+    pub(crate) fn caught_up_ticks(&self, node: NodeId) -> u32 {
+        let known = self.followers.iter().find(|follower| follower.node == node);
+        known.map_or(0, |follower| follower.caught_up_ticks)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NODE: NodeId = NodeId(2);
+
+    fn look(in_sync: &mut InSync, match_end: Option<u64>, silent_ticks: u64, decided_end: u64) {
+        let status = FollowerStatus { match_end, silent_ticks, inflight_size: 0 };
+        in_sync.watch(&[(NODE, status)], decided_end, 15, 1);
+    }
+
+    #[test]
+    fn follower_is_in_sync_while_in_contact_and_within_the_lag_limit() {
+        let mut in_sync = InSync::new(3);
+        let count = |in_sync: &InSync| in_sync.count(|_| true);
+        assert_eq!(count(&in_sync), 1, "the leader alone");
+        look(&mut in_sync, None, 0, 10);
+        assert_eq!(count(&in_sync), 1, "it has adopted nothing");
+        look(&mut in_sync, Some(10), 0, 20);
+        assert_eq!(count(&in_sync), 2, "it holds what was decided a tick ago");
+        assert_eq!(in_sync.count(|node| node != NODE), 1, "an observer");
+        look(&mut in_sync, Some(10), 15, 20);
+        assert_eq!(count(&in_sync), 1, "out of contact");
+        look(&mut in_sync, Some(20), 0, 30);
+        assert_eq!((count(&in_sync), in_sync.caught_up_ticks(NODE)), (2, 1));
+        assert_eq!(in_sync.lagging().count(), 0);
+        for end in 1..IN_SYNC_LAG_TICKS {
+            look(&mut in_sync, Some(20), 0, 30 + u64::from(end));
+            assert_eq!(count(&in_sync), 2, "a short lag");
+        }
+        assert_eq!(in_sync.lagging().collect::<Vec<_>>(), [NODE], "reported while still in sync");
+        look(&mut in_sync, Some(20), 0, 200);
+        assert_eq!((count(&in_sync), in_sync.caught_up_ticks(NODE)), (1, 0));
+        in_sync.clear();
+        assert_eq!(in_sync.count(|_| true), 1);
+    }
+
+    #[test]
+    fn min_in_sync_count_is_capped_at_the_voter_count() {
+        let needed = |voter_count| InSync { voter_count, ..InSync::new(3) }.needed();
+        assert_eq!([1, 2, 3, 5].map(needed), [1, 2, 3, 3]);
+    }
+}

@@ -1,0 +1,75 @@
+//! Tests of when a leader requests a compaction.
+
+use std::time::Duration;
+
+use synod_cluster::kafka_config::TopicConfig;
+use synod_wire::batch::{BatchBuilder, Compression, NewRecord};
+
+use super::super::lone::Harness;
+use super::*;
+use crate::compaction::{Goal, PassStep};
+
+/// A compacted partition with one record per timestamp, each in its own segment, all with one key.
+fn written_at(times: &[i64], change: impl FnOnce(&mut TopicConfig)) -> Harness {
+    let mut config =
+        TopicConfig { compact: true, delete: false, segment_size: 100, ..topic_config() };
+    change(&mut config);
+    let mut harness = Harness::ready();
+    harness.partition.configure(shared(config), &Config::default());
+    for &timestamp in times {
+        let mut builder = BatchBuilder::new();
+        let record = NewRecord { timestamp, key: Some(b"k"), value: Some(b"v"), headers: &[] };
+        builder.append(&record).expect("fits");
+        let bytes = builder.build(Compression::None, ProducerStamp::NONE).expect("builds");
+        harness.append(Batch::parse(bytes).expect("whole").0, Acks::All);
+        harness.sync();
+        harness.journal();
+        while let Some((_, job)) = harness.effects.background.pop() {
+            harness.partition.handle_background(job.run(), &mut harness.effects).expect("log");
+        }
+    }
+    harness
+}
+
+#[test]
+fn future_timestamp_does_not_delay_compaction_without_a_min_lag() {
+    let harness = written_at(&[9_000_000, 1_000, 1_000], |_| {});
+    assert_eq!(harness.partition.due_compaction(2_000), Some(2));
+}
+
+#[test]
+fn records_become_compactable_after_the_min_lag() {
+    let lag = Duration::from_secs(5);
+    let harness = written_at(&[1_000, 2_000, 3_000], |it| it.compaction.lag_min = lag);
+    let due = [5_999, 6_000, 7_000, 9_000].map(|now| harness.partition.due_compaction(now));
+    assert_eq!(due, [None, Some(1), Some(2), Some(2)]);
+}
+
+#[test]
+fn max_lag_of_any_segment_overrides_the_dirty_ratio() {
+    for times in [[1_000, 2_000, 3_000], [9_000_000, 1_000, 3_000], [-1, 1_000, 3_000]] {
+        let harness = written_at(&times, |it| {
+            it.compaction.dirty_share = 1_000_000;
+            it.compaction.lag_max = Duration::from_secs(5);
+        });
+        let due = [6_000, 6_001].map(|now| harness.partition.due_compaction(now));
+        assert_eq!(due, [None, Some(2)], "{times:?}");
+    }
+}
+
+#[test]
+fn latest_values_expire_only_if_the_policy_includes_delete() {
+    for (delete, start) in [(false, 0), (true, 2)] {
+        let Harness { mut partition, mut effects, .. } = written_at(&[1_000, 2_000, 9_000], |it| {
+            (it.delete, it.retention) = (delete, Some(Duration::from_secs(5)));
+        });
+        let goal = Goal { end: partition.due_compaction(9_000).expect("dirty"), removed_end: 0 };
+        let mut pass = partition.begin_compaction(goal, 9_000).expect("log").expect("sealed");
+        while pass.step().expect("log") == PassStep::More {}
+        partition.handle_compacted(&mut pass);
+        partition.end_compaction().expect("log");
+        assert_eq!(partition.compacted_end(), 2);
+        partition.maintain(9_000, true, &mut effects).expect("log");
+        assert_eq!(partition.log().start(), start);
+    }
+}

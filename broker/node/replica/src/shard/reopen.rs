@@ -1,0 +1,50 @@
+//! Reopens replicas whose incarnation ended while the broker keeps running.
+
+use synod_cluster::limits::REOPEN_FREE_SIZE;
+use synod_cluster::metadata::TopicId;
+use synod_log::data_dir::DataDir;
+use synod_log::key::PartitionKey;
+
+use super::{Shard, Work};
+use crate::partition::{Copies, EndReason, Ended, Past};
+
+impl Shard {
+    /// Closes and reopens stopped replicas once they have no I/O in flight. Those that ran out of a
+    /// resource wait until it is available again.
+    pub(super) fn reopen_ended(&mut self) {
+        let ended: Vec<(PartitionKey, Ended)> = self
+            .partitions
+            .active()
+            .filter_map(|partition| Some((partition.key(), partition.poll_ended()?)))
+            .collect();
+        for (key, Ended { reason, journaled, corrupt }) in ended {
+            if let Some(partition) = self.partitions.remove(&key) {
+                drop(partition.close());
+            }
+            self.directory.update([], [(TopicId::of(key), key.partition)]);
+            // The metadata decides on `copies` when it is opened.
+            let past = Past { journaled, corrupt, copies: Copies::Several };
+            self.reconciler.pasts.insert(key, past);
+            match reason {
+                _ if !self.is_kept(key) => self.release(key),
+                EndReason::ResourceExhausted => {
+                    self.reconciler.waiting.insert(key);
+                }
+                EndReason::Corrupt | EndReason::Misled | EndReason::Left => self.reopen(key),
+            }
+        }
+        if let Some(control) = &mut self.control {
+            let reopening = control.poll_reopening(|| has_space(&self.data_dir));
+            self.outputs.work.extend(reopening.map(|it| Work::OpenMetadata(Box::new(it))));
+        }
+        if !self.reconciler.waiting.is_empty() && has_space(&self.data_dir) {
+            for key in self.reconciler.waiting.clone() {
+                self.reopen(key);
+            }
+        }
+    }
+}
+
+pub(super) fn has_space(data_dir: &DataDir) -> bool {
+    data_dir.free_size().is_ok_and(|size| size >= REOPEN_FREE_SIZE)
+}
