@@ -34,7 +34,7 @@ mod share_sessions;
 pub mod simulation;
 mod timeline;
 
-pub use api::topic_regex::compile as compile_name_regex;
+pub use api::groups::topic_regex::compile as compile_name_regex;
 pub use peers::{Dialer, dialer_of};
 pub use random::{random_id, random_topic_id};
 pub use run::{MirrorHost, Program, Recovery, Repair, RepairPlan, ServeError, run};

@@ -1,14 +1,15 @@
 //! ApiVersions (18): the APIs and versions that this broker supports.
 
+use synod_node::metadata::{LEVEL, MetadataImage, QUEUE_LEVEL, TRANSACTION_LEVEL};
 use synod_wire::messages::api_versions::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };
 use synod_wire::messages::operate_cluster::{OperateClusterRequest, VERSION_FEATURE};
 use synod_wire::{EncodeError, ErrorCode, Frame, Message, RequestHeader, Str, encode_response};
 
-use super::{produce, served};
+use super::records::produce;
+use super::served;
 use crate::context::Context;
-use synod_node::metadata::{LEVEL, MetadataImage, QUEUE_LEVEL, TRANSACTION_LEVEL};
 
 pub(super) const KEY: i16 = ApiVersionsRequest::KEY.0;
 

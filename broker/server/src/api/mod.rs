@@ -1,89 +1,42 @@
 //! The Kafka APIs, one file each. This file decodes a request and dispatches it to its handler.
 
-mod acls;
-mod activity;
-mod add_offsets_to_txn;
-mod add_partitions_to_txn;
 #[cfg(test)]
 mod admin_tests;
-mod alter_configs;
-mod alter_partition_reassignments;
-mod alter_replica_log_dirs;
-mod alter_security;
 mod api_versions;
-mod config_entries;
-mod coordinator;
-mod copy_permissions;
-mod create_partitions;
-mod create_topics;
-mod current_leaders;
-mod delete_groups;
-mod delete_records;
-mod delete_topics;
-mod deleted_topics;
+mod cluster;
+mod configs;
 mod deletion_log;
-mod describe_cluster;
-mod describe_configs;
-mod describe_groups;
-mod describe_log_dirs;
-mod describe_producers;
-mod describe_quorum;
-mod describe_topic_partitions;
-mod describe_transactions;
-mod elect_leaders;
-mod end_txn;
 mod error_codes;
-pub(crate) mod fetch;
-mod find_coordinator;
-mod group_describe;
-mod group_heartbeat;
-mod heartbeat;
-mod init_producer_id;
-pub(crate) mod internal_topics;
-mod join_group;
-mod leave_group;
-mod list_config_resources;
-mod list_connections;
-mod list_groups;
-mod list_offsets;
-mod list_partition_reassignments;
-mod list_transactions;
+pub(crate) mod groups;
 mod listing;
-mod lookup;
-mod metadata;
-mod mirrors;
-mod mutations;
 mod named;
-mod offset_commit;
-mod offset_delete;
-mod offset_fetch;
-mod offset_for_leader_epoch;
 mod once;
-mod operate_cluster;
-mod operations;
-mod produce;
-mod quotas;
 #[cfg(test)]
 mod reading_tests;
-mod sasl;
-pub(crate) mod share;
-mod share_offsets;
-mod succession;
-mod sync_group;
+pub(crate) mod records;
+mod security;
 mod timeout;
-pub(crate) mod topic_regex;
-mod topic_rights;
+pub(crate) mod topics;
 mod transactions;
-mod txn_offset_commit;
-mod users;
-mod write_txn_markers;
 
 use std::ops::RangeInclusive;
 use std::pin::pin;
 use std::time::Instant;
 
 use bytes::Bytes;
+use cluster::{
+    alter_partition_reassignments, alter_replica_log_dirs, describe_cluster, describe_log_dirs,
+    describe_quorum, elect_leaders, list_partition_reassignments, operate_cluster,
+};
+use configs::{alter_configs, describe_configs, list_config_resources};
 use futures_util::future::{FutureExt, LocalBoxFuture, lazy};
+use groups::{
+    delete_groups, describe_groups, find_coordinator, group_describe, group_heartbeat, heartbeat,
+    join_group, leave_group, list_groups, offset_commit, offset_delete, offset_fetch,
+    share_offsets, sync_group,
+};
+use records::{delete_records, fetch, list_offsets, offset_for_leader_epoch, produce, share};
+use security::{acls, quotas, sasl, users};
 use synod_node::metadata::QUEUE_LEVEL;
 use synod_wire::field::Field;
 use synod_wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsResponse};
@@ -92,6 +45,13 @@ use synod_wire::security::{Operation, ResourceType};
 use synod_wire::{
     ApiKey, DecodeError, EncodeError, ErrorCode, Frame, LENGTH_SIZE, Message, Reader, Request,
     RequestHeader, encode_response, messages,
+};
+use topics::{
+    create_partitions, create_topics, delete_topics, describe_topic_partitions, metadata,
+};
+use transactions::{
+    add_offsets_to_txn, add_partitions_to_txn, describe_producers, describe_transactions, end_txn,
+    init_producer_id, list_transactions, txn_offset_commit, write_txn_markers,
 };
 
 use self::named::Named;

@@ -2,6 +2,11 @@
 
 use std::time::Duration;
 
+use synod_node::config::Config;
+use synod_node::controller::request::{CreateTopics, NewTopic};
+use synod_node::metadata::TopicId;
+use synod_node::partition::Acks;
+use synod_node::partition::lone::{Harness, KEY, plain};
 use synod_wire::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,
 };
@@ -17,11 +22,6 @@ use tokio::time::Instant;
 
 use super::admin_tests::{call, with_shards};
 use crate::context::Context;
-use synod_node::config::Config;
-use synod_node::controller::request::{CreateTopics, NewTopic};
-use synod_node::metadata::TopicId;
-use synod_node::partition::Acks;
-use synod_node::partition::lone::{Harness, KEY, plain};
 
 const PARTITION: i32 = KEY.partition.cast_signed();
 
@@ -64,7 +64,7 @@ async fn fetch(context: &Context, version: i16, wanted: &[(&str, i64)]) -> (Fetc
         ..FetchRequest::default()
     };
     let handler = |context, header: RequestHeader, request| async move {
-        super::fetch::handle(context, &header, request).await
+        super::records::fetch::handle(context, &header, request).await
     };
     let begun = Instant::now();
     let response = call(context, handler, version, request).await;
@@ -147,7 +147,7 @@ async fn offset_at(context: &Context, timestamp: i64) -> (i64, i32) {
     let topics = vec![ListOffsetsTopic { name: "t".into(), partitions: vec![partition] }];
     let request = ListOffsetsRequest { topics, ..ListOffsetsRequest::default() };
     let handler = |context, header: RequestHeader, request| async move {
-        super::list_offsets::handle(context, &header, request).await
+        super::records::list_offsets::handle(context, &header, request).await
     };
     let response = call(context, handler, 7, request).await;
     let found = &response.topics[0].partitions[0];
@@ -166,7 +166,7 @@ async fn end_of(context: &Context, leader_epoch: i32, current: i32) -> (i32, i64
     let topics = vec![OffsetForLeaderTopic { topic: "t".into(), partitions: vec![partition] }];
     let request = OffsetForLeaderEpochRequest { topics, ..OffsetForLeaderEpochRequest::default() };
     let handler = |context, header: RequestHeader, request| async move {
-        super::offset_for_leader_epoch::handle(context, &header, request).await
+        super::records::offset_for_leader_epoch::handle(context, &header, request).await
     };
     let response = call(context, handler, 4, request).await;
     let found = &response.topics[0].partitions[0];

@@ -37,7 +37,7 @@ pub(crate) async fn serve(accepted: Accepted, broker: Arc<Broker>) {
         Err(error) => error.report(&context),
     }
     socket.close();
-    api::share::close_sessions(&context).await;
+    api::records::share::close_sessions(&context).await;
 }
 
 async fn wait_for_quota(context: &Context) -> Result<(), ConnectionError> {

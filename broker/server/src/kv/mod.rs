@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::memory::Memory;
 use self::watching::Feed;
-use crate::api::internal_topics::create;
+use crate::api::topics::internal_topics::create;
 use crate::broker::Broker;
 use crate::clients::ConnectionSlots;
 use crate::context::Context;

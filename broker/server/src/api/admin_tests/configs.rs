@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use synod_wire::messages::alter_configs as replacing;
+use synod_node::metadata::TopicImage;
 use synod_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResult,
 };
-use synod_wire::messages::incremental_alter_configs as incremental;
+use synod_wire::messages::{alter_configs as replacing, incremental_alter_configs as incremental};
 use synod_wire::{ErrorCode, RequestHeader};
 
 use super::*;
-use synod_node::metadata::TopicImage;
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
@@ -22,7 +21,7 @@ async fn describe(
     keys: Option<&[&str]>,
 ) -> DescribeConfigsResult {
     let handler = |context, header: RequestHeader, request| async move {
-        crate::api::describe_configs::handle(context, &header, request).await
+        crate::api::configs::describe_configs::handle(context, &header, request).await
     };
     let resource = DescribeConfigsResource {
         resource_type: resource.0,
@@ -56,7 +55,7 @@ async fn alter(context: &Context, resource: (i8, &str), changes: &[Change<'_>]) 
         configs: configs.collect(),
     };
     let handler = |context, header: RequestHeader, request| async move {
-        crate::api::alter_configs::handle_incremental(context, &header, request).await
+        crate::api::configs::alter_configs::handle_incremental(context, &header, request).await
     };
     let request = incremental::IncrementalAlterConfigsRequest {
         resources: vec![resource],
@@ -253,7 +252,7 @@ async fn rejected_resources_do_not_shift_the_results_of_others() {
             }],
         };
         let handler = |context, header: RequestHeader, request| async move {
-            crate::api::alter_configs::handle(context, &header, request).await
+            crate::api::configs::alter_configs::handle(context, &header, request).await
         };
         for version in 0..=2 {
             let resources = vec![

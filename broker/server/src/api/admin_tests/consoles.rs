@@ -12,7 +12,10 @@ use synod_wire::messages::list_config_resources::ListConfigResourcesRequest;
 use synod_wire::messages::list_transactions::ListTransactionsRequest;
 
 use super::*;
-use crate::api::{acls, describe_quorum, list_config_resources, list_transactions, quotas};
+use crate::api::cluster::describe_quorum;
+use crate::api::configs::list_config_resources;
+use crate::api::security::{acls, quotas};
+use crate::api::transactions::list_transactions;
 
 #[tokio::test(flavor = "current_thread")]
 async fn acl_apis_return_security_disabled_without_an_authorizer() {

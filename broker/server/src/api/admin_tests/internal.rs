@@ -15,7 +15,7 @@ const OFFSETS: &str = "__consumer_offsets";
 
 async fn delete_records(context: &Context, name: &str, partition_index: i32) -> i16 {
     let handler = |context, header: RequestHeader, request| async move {
-        crate::api::delete_records::handle(context, &header, request).await
+        crate::api::records::delete_records::handle(context, &header, request).await
     };
     let partitions = vec![DeleteRecordsPartition { partition_index, offset: -1 }];
     let topics = vec![DeleteRecordsTopic { name: text(name), partitions }];
@@ -39,7 +39,7 @@ async fn clients_cannot_change_records_or_partitions_of_internal_topics() {
         let request =
             CreateTopicsRequest { topics: vec![wanted], ..CreateTopicsRequest::default() };
         let handler = |context, header: RequestHeader, request| async move {
-            crate::api::create_topics::handle(context, &header, request).await
+            crate::api::topics::create_topics::handle(context, &header, request).await
         };
         assert!(call(context, handler, 7, request).await.topics[0].error_code.is_none());
 
@@ -60,7 +60,7 @@ async fn clients_cannot_change_records_or_partitions_of_internal_topics() {
             validate_only: false,
         };
         let handler = |context, header: RequestHeader, request| async move {
-            crate::api::create_partitions::handle(context, &header, request).await
+            crate::api::topics::create_partitions::handle(context, &header, request).await
         };
         assert_eq!(call(context, handler, 3, request).await.results[0].error_code.code(), 17);
     })

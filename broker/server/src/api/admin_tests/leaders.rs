@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use synod_node::controller::request::ShutDown;
 use synod_wire::ErrorCode;
 use synod_wire::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest,
@@ -11,9 +12,9 @@ use synod_wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use synod_wire::messages::metadata::MetadataRequest;
 
 use super::*;
-use crate::api::{create_topics, describe_cluster, elect_leaders, metadata};
+use crate::api::cluster::{describe_cluster, elect_leaders};
+use crate::api::topics::{create_topics, metadata};
 use crate::limits::ABSENCE_TOLD;
-use synod_node::controller::request::ShutDown;
 
 fn quiet() -> Config {
     Config { auto_create_topics: false, ..Config::default() }

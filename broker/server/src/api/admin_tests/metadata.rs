@@ -16,7 +16,7 @@ use super::*;
 
 async fn metadata(context: &Context, version: i16, request: MetadataRequest) -> MetadataResponse {
     let handler = |context, header: RequestHeader, request| async move {
-        crate::api::metadata::handle(context, &header, request).await
+        crate::api::topics::metadata::handle(context, &header, request).await
     };
     call(context, handler, version, request).await
 }
@@ -223,7 +223,7 @@ async fn describe_cluster(
     request: DescribeClusterRequest,
 ) -> DescribeClusterResponse {
     let handler = |context, header: RequestHeader, request| async move {
-        crate::api::describe_cluster::handle(context, &header, request).await
+        crate::api::cluster::describe_cluster::handle(context, &header, request).await
     };
     call(context, handler, version, request).await
 }
@@ -257,7 +257,8 @@ async fn describe_cluster_lists_brokers_and_rejects_other_endpoint_types() {
 async fn reassignment_list_is_empty_on_a_new_cluster() {
     with_broker(quiet(), async |context| {
         let handler = |context, header: RequestHeader, request| async move {
-            crate::api::list_partition_reassignments::handle(context, &header, request).await
+            crate::api::cluster::list_partition_reassignments::handle(context, &header, request)
+                .await
         };
         let request = ListPartitionReassignmentsRequest::default();
         let response = call(context, handler, 0, request).await;
@@ -272,7 +273,7 @@ async fn log_dirs_report_free_space() {
     let config = Config { data_dir: directory.path().into(), ..quiet() };
     with_broker(config, async |context| {
         let handler = |context, header: RequestHeader, request| async move {
-            crate::api::describe_log_dirs::handle(context, &header, request).await
+            crate::api::cluster::describe_log_dirs::handle(context, &header, request).await
         };
         for version in 1..=5 {
             let topic = DescribableLogDirTopic { topic: text("nope"), partitions: vec![0] };

@@ -22,7 +22,7 @@ async fn create(
     request: CreateTopicsRequest,
 ) -> CreateTopicsResponse {
     let handler = |context, header: RequestHeader, request| async move {
-        crate::api::create_topics::handle(context, &header, request).await
+        crate::api::topics::create_topics::handle(context, &header, request).await
     };
     call(context, handler, version, request).await
 }
@@ -143,7 +143,7 @@ async fn delete(
     request: DeleteTopicsRequest,
 ) -> DeleteTopicsResponse {
     let handler = |context, header: RequestHeader, request| async move {
-        crate::api::delete_topics::handle(context, &header, request).await
+        crate::api::topics::delete_topics::handle(context, &header, request).await
     };
     let request = DeleteTopicsRequest { timeout_ms: 5000, ..request };
     call(context, handler, version, request).await
@@ -246,7 +246,7 @@ async fn partitions_are_created() {
             let request =
                 CreatePartitionsRequest { topics, timeout_ms: 5000, validate_only: false };
             let handler = |context, header: RequestHeader, request| async move {
-                crate::api::create_partitions::handle(context, &header, request).await
+                crate::api::topics::create_partitions::handle(context, &header, request).await
             };
             let response: CreatePartitionsResponse = call(context, handler, version, request).await;
             let told: Vec<_> =
@@ -257,7 +257,8 @@ async fn partitions_are_created() {
         let topics = vec![more("b", 4, Some(&[1, 1])), more("a", 9, Some(&[1, 7]))];
         let request = CreatePartitionsRequest { topics, timeout_ms: 5000, validate_only: true };
         let header = RequestHeader { api_key: 37, ..RequestHeader::default() };
-        let response = crate::api::create_partitions::handle(context, &header, request).await;
+        let response =
+            crate::api::topics::create_partitions::handle(context, &header, request).await;
         let codes: Vec<_> = response.results.iter().map(|one| one.error_code.code()).collect();
         assert_eq!(codes, [0, 39]);
         assert_eq!(context.image().topic("b").unwrap().partitions.len(), 2);

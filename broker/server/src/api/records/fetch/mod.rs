@@ -1,0 +1,552 @@
+//! Fetch (1): reads decided records, straight from the logs' shared views.
+
+mod batches;
+mod followers;
+
+use std::collections::HashMap;
+use std::iter::zip;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use synod_log::batch::HEADER_SIZE;
+use synod_log::{LogError, LogView, Slice};
+use synod_node::metadata::named;
+use synod_node::partition::{PartitionView, Registration};
+use synod_node::security::QuotaKey;
+use synod_wire::messages::fetch::{
+    AbortedTransaction, EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse,
+    NodeEndpoint, PartitionData,
+};
+use synod_wire::security::ResourceType::Topic;
+use synod_wire::{ErrorCode, Records, RequestHeader, Str, Uuid};
+
+use super::current_leaders::CurrentLeaders;
+use super::lookup::Lookup;
+use super::produce::wire_offset;
+use crate::api::error_codes::{of_log_error, of_session_error};
+use crate::api::once::each_once;
+use crate::api::topics::internal_topics::check_open;
+use crate::context::Context;
+use crate::fetch_sessions::{Checked, Claim, SessionError, Told, TopicKey, Turn, Wanted};
+use crate::handles::partition_changes::News;
+use crate::limits::COLD_READ_AHEAD;
+
+/// First version whose clients know `KAFKA_STORAGE_ERROR`.
+const STORAGE_ERROR_VERSION: i16 = 6;
+/// First version whose clients all cope with a response that has only an empty batch. On such a
+/// response kafka-go (10) goes back to offset 1, and kafka-python 2.0 (4) raises an exception.
+const LONE_EMPTY_BATCH_VERSION: i16 = 11;
+/// First version whose response can report a diverging leader epoch.
+const DIVERGENCE_VERSION: i16 = 12;
+/// First version that names topics by id.
+const TOPIC_IDS_FROM: i16 = 13;
+/// First version whose response names the current leader.
+const LEADERS_FROM: i16 = 16;
+
+/// Upper limit on a request's `max_wait_ms`.
+const MAX_WAIT: Duration = Duration::from_secs(600);
+
+/// The result of one pass over the requested partitions.
+#[derive(Debug)]
+struct Look {
+    partitions: Vec<PartitionData>,
+    /// Bytes of records.
+    size: usize,
+    /// Whether an error or a redirect requires an immediate response, even without records.
+    urgent: bool,
+    /// Partitions that do not exist.
+    unknown_count: usize,
+    /// Endpoints of the leaders that `partitions` names.
+    leaders: Vec<NodeEndpoint>,
+}
+
+impl Look {
+    /// Whether to respond before `max_wait_ms` has passed.
+    ///
+    /// The `unknown_before` partitions that were already unknown when the request arrived do not
+    /// end the wait. Clients keep requesting them along with others, and would do so in a busy
+    /// loop.
+    fn is_due(&self, min_size: usize, unknown_before: usize) -> bool {
+        let nothing_else = self.unknown_count == self.partitions.len();
+        self.urgent || nothing_else || self.unknown_count > unknown_before || self.size >= min_size
+    }
+}
+
+/// Handles a Fetch request. Responds when `min_bytes` are available or `max_wait_ms` has passed.
+pub(crate) async fn handle(
+    context: &Context,
+    header: &RequestHeader,
+    request: FetchRequest,
+) -> FetchResponse {
+    let mut turn = match begin(context, header.api_version, &request) {
+        Ok(turn) => turn,
+        Err(error) => {
+            return FetchResponse { error_code: of_session_error(error), ..Default::default() };
+        }
+    };
+    let limits = Limits {
+        denied: denied(context, &request, &turn),
+        ..Limits::new(context, &request, header.api_version)
+    };
+    let wait = max_wait(request.max_wait_ms);
+    let deadline = tokio::time::Instant::now() + wait;
+    let min_size = usize::try_from(request.min_bytes).unwrap_or(0).min(limits.response_size);
+    let mut look = look(context, &mut turn, &limits).await;
+    let unknown_count = look.unknown_count;
+    let is_due = |look: &Look| look.is_due(min_size, unknown_count);
+    if !wait.is_zero() && !is_due(&look) {
+        look = park(context, &mut turn, &limits, is_due, deadline).await;
+    }
+    if header.api_version >= LEADERS_FROM {
+        name_leaders(context, &turn, &mut look);
+    }
+    context.charge(QuotaKey::ConsumerByteRate, look.size);
+    if look.size > 0 {
+        context.entry().note_progress();
+    }
+    respond(turn, look)
+}
+
+/// Converts a request's `max_wait_ms`, clamped to between zero and [`MAX_WAIT`].
+pub(crate) fn max_wait(max_wait_ms: i32) -> Duration {
+    Duration::from_millis(u64::try_from(max_wait_ms).unwrap_or(0)).min(MAX_WAIT)
+}
+
+/// The session's topics that this client may not read. An unknown topic id stays unknown while the
+/// request waits: the topic could be created meanwhile, and its ACLs were not checked.
+fn denied(context: &Context, request: &FetchRequest, turn: &Turn) -> HashMap<TopicKey, ErrorCode> {
+    let lookup = Lookup::new(context);
+    let topics = turn.wanted.chunk_by(|a, b| a.topic == b.topic).map(|same| &same[0].topic);
+    // A client that sends a replica id is served as a consumer, but also needs ClusterAction.
+    let is_replica = request.replica_id.max(request.replica_state.replica_id) >= 0;
+    let allowed = if is_replica { context.check_cluster() } else { Ok(()) };
+    let allowed = allowed.or(Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED));
+    let check = |topic| match allowed.and(lookup.name(topic)) {
+        Ok(name) => context.check(Topic, name).and(check_open(name)),
+        Err(code) if context.is_checked() => Err(code),
+        Err(_) => Ok(()),
+    };
+    topics.filter_map(|topic| check(topic).err().map(|code| (topic.clone(), code))).collect()
+}
+
+fn begin(context: &Context, version: i16, request: &FetchRequest) -> Result<Turn, SessionError> {
+    let uses_topic_ids = version >= TOPIC_IDS_FROM;
+    let key = |name: &Str, id: Uuid| match uses_topic_ids {
+        true => TopicKey::Id(id),
+        false => TopicKey::Name(name.clone()),
+    };
+    let wanted = request.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|partition| Wanted {
+            topic: key(&topic.topic, topic.topic_id),
+            partition: partition.partition,
+            fetch_offset: partition.fetch_offset,
+            max_size: partition.partition_max_bytes,
+            current_leader_epoch: partition.current_leader_epoch,
+            last_fetched_epoch: partition.last_fetched_epoch,
+        })
+    });
+    let forgotten: Vec<(TopicKey, i32)> = request
+        .forgotten_topics_data
+        .iter()
+        .flat_map(|topic| {
+            let key = key(&topic.topic, topic.topic_id);
+            topic.partitions.iter().map(move |index| (key.clone(), *index))
+        })
+        .collect();
+    let wanted = each_once(wanted.collect(), |it| (it.topic.clone(), it.partition));
+    let sessions = context.broker().sessions();
+    let claim = Claim { id: request.session_id, epoch: request.session_epoch, uses_topic_ids };
+    sessions.begin(claim, wanted, &forgotten, Instant::now())
+}
+
+/// Whether the isolation level is `read_committed`.
+pub(crate) fn is_isolated(isolation_level: i8) -> Result<bool, ErrorCode> {
+    match isolation_level {
+        0 => Ok(false),
+        1 => Ok(true),
+        _ => Err(ErrorCode::INVALID_REQUEST),
+    }
+}
+
+/// The limits and options that apply to one response.
+#[derive(Debug)]
+struct Limits<'a> {
+    denied: HashMap<TopicKey, ErrorCode>,
+    is_over_quota: bool,
+    response_size: usize,
+    isolated: Result<bool, ErrorCode>,
+    version: i16,
+    /// The client's rack. A client that has one may read from followers.
+    rack: Option<&'a str>,
+}
+
+/// The remaining size limit of a response. If `first` is set, one batch may exceed every limit, so
+/// that the client always makes progress.
+#[derive(Clone, Copy, Debug)]
+struct ResponseBudget {
+    size: usize,
+    first: bool,
+}
+
+impl Limits<'_> {
+    fn new<'a>(context: &Context, request: &'a FetchRequest, version: i16) -> Limits<'a> {
+        let allowance = context.allowance(QuotaKey::ConsumerByteRate);
+        let limit = context.config().limits.fetch_size.bytes().min(allowance);
+        Limits {
+            denied: HashMap::new(),
+            is_over_quota: allowance == 0,
+            response_size: usize::try_from(request.max_bytes).unwrap_or(0).min(limit),
+            isolated: is_isolated(request.isolation_level),
+            version,
+            rack: Some(&*request.rack_id).filter(|rack| !rack.is_empty()),
+        }
+    }
+
+    /// Maps an error code to one that the request's version supports.
+    fn code(&self, code: ErrorCode) -> ErrorCode {
+        match code {
+            ErrorCode::KAFKA_STORAGE_ERROR if self.version < STORAGE_ERROR_VERSION => {
+                ErrorCode::NOT_LEADER_OR_FOLLOWER
+            }
+            code => code,
+        }
+    }
+}
+
+/// Long poll: waits until the response is due, the deadline passes or the broker stops.
+async fn park(
+    context: &Context,
+    turn: &mut Turn,
+    limits: &Limits<'_>,
+    is_due: impl Fn(&Look) -> bool,
+    deadline: tokio::time::Instant,
+) -> Look {
+    let news = Arc::<News>::default();
+    let lookup = Lookup::new(context);
+    // Register before reading, so that records decided in between are not missed.
+    let hosted = |it: &Wanted| lookup.hosted(lookup.name(&it.topic).ok()?, it.partition).ok();
+    let _registrations: Vec<Registration> = zip(&turn.wanted, &turn.checked)
+        .filter_map(|(wanted, checked)| checked.view().or_else(|| hosted(wanted)))
+        .map(|view| Registration::new(view.waiters().clone(), news.clone().into()))
+        .collect();
+    let mut stopping = context.broker().stopping();
+    let timer = tokio::time::sleep_until(deadline);
+    tokio::pin!(timer);
+    loop {
+        let found = look(context, turn, limits).await;
+        if is_due(&found) {
+            return found;
+        }
+        tokio::select! {
+            () = news.notified() => {}
+            () = &mut timer => return look(context, turn, limits).await,
+            _ = stopping.wait_for(|stopping| *stopping) => return found,
+        }
+    }
+}
+
+/// Reads all requested partitions once, without waiting for new records.
+async fn look(context: &Context, turn: &mut Turn, limits: &Limits<'_>) -> Look {
+    let lookup = Lookup::new(context);
+    let partitions = Vec::with_capacity(turn.wanted.len());
+    let mut found =
+        Look { partitions, size: 0, urgent: false, unknown_count: 0, leaders: Vec::new() };
+    for (wanted, checked) in zip(&turn.wanted, &mut turn.checked) {
+        let size = limits.response_size.saturating_sub(found.size);
+        let budget = ResponseBudget { size, first: found.size == 0 && !limits.is_over_quota };
+        let answer = answer(context, &lookup, wanted, checked, limits, budget).await;
+        let mut answer = answer.unwrap_or_else(|code| refused(wanted.partition, limits.code(code)));
+        match answer.error_code {
+            // The follower may get the offset soon, so keep waiting. If the fetch times out first,
+            // this code sends the client to the leader.
+            ErrorCode::OFFSET_NOT_AVAILABLE => {
+                answer.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+            }
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::UNKNOWN_TOPIC_ID => {
+                found.unknown_count += 1;
+            }
+            code => found.urgent |= !code.is_none() || is_directed(&answer),
+        }
+        // A lone empty batch does not end the wait, or kafkajs would fetch it in a busy loop.
+        match answer.records.size() {
+            HEADER_SIZE if limits.version < LONE_EMPTY_BATCH_VERSION => {
+                answer.records = Records::default();
+            }
+            HEADER_SIZE => {}
+            size => found.size += size,
+        }
+        found.partitions.push(answer);
+    }
+    found
+}
+
+/// Whether the response redirects the client to another offset or another broker.
+fn is_directed(answer: &PartitionData) -> bool {
+    answer.diverging_epoch.end_offset >= 0 || answer.preferred_read_replica >= 0
+}
+
+/// Reads one partition, or names the preferred read replica.
+async fn answer(
+    context: &Context,
+    lookup: &Lookup<'_>,
+    wanted: &Wanted,
+    checked: &mut Checked,
+    limits: &Limits<'_>,
+    budget: ResponseBudget,
+) -> Result<PartitionData, ErrorCode> {
+    if let Some(code) = limits.denied.get(&wanted.topic) {
+        return Err(*code);
+    }
+    if let Some(view) = checked.view().filter(|_| limits.rack.is_none())
+        && wanted.fetch_offset == wire_offset(view.high_watermark())
+    {
+        return Ok(without_records(&view, wanted, limits.isolated?).0);
+    }
+    *checked = Checked::default();
+    let topic = lookup.name(&wanted.topic)?;
+    let (index, epoch) = (wanted.partition, wanted.current_leader_epoch);
+    if limits.rack.is_some()
+        && let Some(view) = lookup.followed(topic, index, epoch)?
+    {
+        return followers::read_here(&view, wanted, limits, budget).await;
+    }
+    let (view, round) = lookup.led(topic, index, epoch).await?;
+    if i64::from(wanted.last_fetched_epoch) > i64::from(round) {
+        tracing::debug!(
+            partition = %named(view.key()),
+            "a fetch names a leader epoch newer than the current one"
+        );
+        return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
+    }
+    let preferred = match limits.rack {
+        Some(rack) => followers::preferred(context, &view, wanted.fetch_offset, rack).await,
+        None => None,
+    };
+    let Some(preferred) = preferred else {
+        let answer = read(&view, wanted, limits, budget).await?;
+        if answer.records.size() == 0 && !is_directed(&answer) {
+            *checked = Checked::by(&view, round);
+        }
+        return Ok(answer);
+    };
+    let mut answer = read(&view, wanted, limits, ResponseBudget { size: 0, first: false }).await?;
+    if !is_directed(&answer) {
+        answer.preferred_read_replica = preferred.as_wire();
+    }
+    Ok(answer)
+}
+
+/// A response with only the partition's offsets, and the offset up to which the client may read.
+fn without_records(view: &PartitionView, wanted: &Wanted, isolated: bool) -> (PartitionData, u64) {
+    let last_stable_offset = view.last_stable_offset();
+    let high_watermark = view.high_watermark();
+    let answer = PartitionData {
+        partition_index: wanted.partition,
+        high_watermark: wire_offset(high_watermark),
+        last_stable_offset: wire_offset(last_stable_offset),
+        log_start_offset: wire_offset(view.log().start()),
+        aborted_transactions: isolated.then(Vec::new),
+        ..Default::default()
+    };
+    (answer, if isolated { last_stable_offset } else { high_watermark })
+}
+
+/// Reads one partition from the local replica.
+async fn read(
+    view: &PartitionView,
+    wanted: &Wanted,
+    limits: &Limits<'_>,
+    ResponseBudget { size: left, first }: ResponseBudget,
+) -> Result<PartitionData, ErrorCode> {
+    let log = view.log();
+    let (mut answer, end) = without_records(view, wanted, limits.isolated?);
+    let log_end = view.log_end();
+    if limits.version >= DIVERGENCE_VERSION
+        && let Some(diverging) = diverging_epoch(view, wanted, log_end)
+    {
+        answer.diverging_epoch = diverging;
+        return Ok(answer);
+    }
+    let from = u64::try_from(wanted.fetch_offset).map_err(|_| ErrorCode::OFFSET_OUT_OF_RANGE)?;
+    if from < log.start() || from > log_end {
+        return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
+    }
+    let size = usize::try_from(wanted.max_size).unwrap_or(0).min(left);
+    // Undecided or uncommitted offsets are in range, but cannot be read yet.
+    if from >= end || (size == 0 && !first) {
+        return Ok(answer);
+    }
+    match read_records(log, from, size, first, end).await {
+        Ok(slice) => {
+            view.metrics().fetch_requests.add(1);
+            view.metrics().sent_size.add(slice.size() as u64);
+            view.metrics().sent_records.add(slice.next_offset.saturating_sub(from));
+            if let Some(aborted) = &mut answer.aborted_transactions {
+                let found = log.aborted_transactions(slice.first_offset, slice.next_offset);
+                let found = batches::aborted_in(&slice.batches, &found);
+                aborted.extend(found.into_iter().map(|it| AbortedTransaction {
+                    producer_id: it.producer_id,
+                    first_offset: wire_offset(it.first_offset),
+                }));
+            }
+            answer.records = Records::from(slice.batches);
+            Ok(answer)
+        }
+        Err(error) => {
+            tracing::warn!(
+                partition = %named(view.key()), from, %error,
+                "cannot read the log for a fetch; returning an error to the client"
+            );
+            // Another replica has the records and will soon lead while this one is repaired, so
+            // return a retriable error.
+            let heals = matches!(error, LogError::Corrupt { .. }) && view.in_sync_count() > 1;
+            Err(if heals { ErrorCode::KAFKA_STORAGE_ERROR } else { of_log_error(&error) })
+        }
+    }
+}
+
+/// Skips leading empty batches, so that they count neither against `size` nor as the one batch that
+/// may exceed it.
+async fn read_records(
+    log: &LogView,
+    mut from: u64,
+    size: usize,
+    first: bool,
+    end: u64,
+) -> Result<Slice, LogError> {
+    loop {
+        let mut slice = match log.is_resident(from, size) {
+            true => log.read(from, size, first, end)?,
+            false => read_cold(log, from, size, first, end).await?,
+        };
+        slice.batches = batches::without_empty(&slice.batches, end);
+        if !slice.is_empty() || slice.next_offset == from {
+            return Ok(slice);
+        }
+        from = slice.next_offset;
+        tokio::task::coop::consume_budget().await;
+    }
+}
+
+/// Reads records that are not in the page cache, on a blocking thread.
+async fn read_cold(
+    log: &LogView,
+    from: u64,
+    size: usize,
+    first: bool,
+    end: u64,
+) -> Result<Slice, LogError> {
+    let cold = log.clone();
+    let read = move || {
+        // A consumer of old records will request the following ones next, so prefetch them.
+        cold.prefetch(from, size + COLD_READ_AHEAD);
+        cold.load(from, size);
+        cold.read(from, size, first, end)
+    };
+    // If the task fails, either the broker is stopping or repeating the read here exposes the
+    // cause.
+    tokio::task::spawn_blocking(read).await.unwrap_or_else(|_| log.read(from, size, first, end))
+}
+
+/// The point where the client's log diverges from this one, if it sent `last_fetched_epoch`.
+fn diverging_epoch(view: &PartitionView, wanted: &Wanted, end: u64) -> Option<EpochEndOffset> {
+    if wanted.last_fetched_epoch < 0 {
+        return None;
+    }
+    let (epoch, epoch_end) = view.log().epoch_end_offset(wanted.last_fetched_epoch, end)?;
+    let end_offset = wire_offset(epoch_end);
+    let diverges = epoch < wanted.last_fetched_epoch || end_offset < wanted.fetch_offset;
+    diverges.then_some(EpochEndOffset { epoch, end_offset })
+}
+
+fn refused(partition_index: i32, error_code: ErrorCode) -> PartitionData {
+    PartitionData {
+        partition_index,
+        error_code,
+        high_watermark: -1,
+        last_stable_offset: -1,
+        log_start_offset: -1,
+        ..Default::default()
+    }
+}
+
+/// Adds the current leader for a client that used the wrong broker or a stale leader epoch.
+fn name_leaders(context: &Context, turn: &Turn, look: &mut Look) {
+    let mut leaders = CurrentLeaders::new(context);
+    for (wanted, partition) in turn.wanted.iter().zip(&mut look.partitions) {
+        let misled = [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::FENCED_LEADER_EPOCH];
+        if misled.contains(&partition.error_code) {
+            partition.current_leader = leaders.of(&wanted.topic, wanted.partition);
+        }
+    }
+    look.leaders = leaders.endpoints();
+}
+
+/// Builds the response from the partitions that the session must report, grouped by topic in the
+/// session's order.
+fn respond(turn: Turn, look: Look) -> FetchResponse {
+    let answers: Vec<(Told, bool)> = look
+        .partitions
+        .iter()
+        .map(|partition| {
+            let told = Told {
+                high_watermark: partition.high_watermark,
+                log_start_offset: partition.log_start_offset,
+            };
+            let news = partition.records.size() > 0
+                || !partition.error_code.is_none()
+                || is_directed(partition);
+            (told, news)
+        })
+        .collect();
+    let included = turn.finish(&answers);
+    let (session_id, node_endpoints) = (turn.session_id, look.leaders);
+    let mut response = FetchResponse { session_id, node_endpoints, ..Default::default() };
+    let mut last = None;
+    for ((wanted, partition), included) in
+        turn.wanted.into_iter().zip(look.partitions).zip(included)
+    {
+        if !included {
+            continue;
+        }
+        match response.responses.last_mut() {
+            Some(topic) if last.as_ref() == Some(&wanted.topic) => topic.partitions.push(partition),
+            _ => {
+                last = Some(wanted.topic.clone());
+                let (topic, topic_id) = match wanted.topic {
+                    TopicKey::Name(name) => (name, Uuid::default()),
+                    TopicKey::Id(id) => (Str::EMPTY, id),
+                };
+                let partitions = vec![partition];
+                response.responses.push(FetchableTopicResponse { topic, topic_id, partitions });
+            }
+        }
+    }
+    response
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn storage_error_becomes_not_leader_before_version_6() {
+        const BAD_DISK: ErrorCode = ErrorCode::KAFKA_STORAGE_ERROR;
+        for (version, told) in
+            [(4, ErrorCode::NOT_LEADER_OR_FOLLOWER), (5, ErrorCode::NOT_LEADER_OR_FOLLOWER)]
+                .into_iter()
+                .chain((6..=18).map(|version| (version, BAD_DISK)))
+        {
+            let limits = Limits {
+                denied: HashMap::new(),
+                is_over_quota: false,
+                response_size: 0,
+                isolated: Ok(false),
+                version,
+                rack: None,
+            };
+            assert_eq!(limits.code(BAD_DISK), told, "version {version}");
+            assert_eq!(limits.code(ErrorCode::CORRUPT_MESSAGE), ErrorCode::CORRUPT_MESSAGE);
+        }
+    }
+}
