@@ -5,4 +5,3 @@ pub mod config;
 mod console;
 pub mod demo;
 pub mod logging;
-mod mirror;

@@ -1,15 +1,15 @@
 //! `synod serve`, and the flags that it shares with `synod config check`.
 
-use super::output;
-use crate::config::{Layers, Loaded, Problem, Source, import_hint};
-use crate::console;
-use crate::logging;
-use crate::mirror;
-use clap::Args;
 use std::path::Path;
 use std::process::ExitCode;
+
+use clap::Args;
 use synod_client::cli::text_of_file;
 use synod_server::{Program, ServeError};
+
+use super::output;
+use crate::config::{Layers, Loaded, Problem, Source, import_hint};
+use crate::{console, logging};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -111,7 +111,8 @@ impl ServeArgs {
         }
         loaded.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         let hangup = || Box::pin(synod_client::hangup::received()) as _;
-        let program = Program { hangup, console: console::make, mirrors: mirror::install };
+        let program =
+            Program { hangup, console: console::make, mirrors: synod_mirror_driver::install };
         match synod_server::run(loaded.config, program) {
             Ok(()) => ExitCode::SUCCESS,
             // What the operator wrote is wrong: a supervisor need not try again.

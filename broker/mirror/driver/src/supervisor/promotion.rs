@@ -7,7 +7,7 @@ use synod_node::text::shown;
 use synod_wire::mirror::MirrorState;
 
 use super::{Notes, Scan};
-use crate::mirror::reader::locate::{Locator, Wanted};
+use crate::reader::locate::{Locator, Wanted};
 
 type Topics<'a> = Vec<(&'a TopicImage, MirroredTopic)>;
 

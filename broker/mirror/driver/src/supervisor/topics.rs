@@ -19,13 +19,13 @@ use super::{Notes, Scan, settings};
 const TOPIC_COUNT: usize = 100;
 
 /// The topics and groups that a mirror's expressions select.
-pub(in crate::mirror) struct Selection {
+pub(crate) struct Selection {
     topics: Option<Regex>,
     groups: Option<Regex>,
 }
 
 impl Selection {
-    pub(in crate::mirror) fn new(settings: &MirrorSettings) -> Result<Selection, String> {
+    pub(crate) fn new(settings: &MirrorSettings) -> Result<Selection, String> {
         let compile = |what: &str, pattern: &Option<String>| {
             let invalid = |error| format!("the regular expression for {what} is invalid: {error}");
             pattern.as_deref().map(compile_name_regex).transpose().map_err(invalid)

@@ -36,7 +36,8 @@ use self::reader::Reader;
 /// Unoptimized futures need more than the default of 2 MiB.
 const STACK_SIZE: usize = 16 << 20;
 
-pub(crate) fn install(host: MirrorHost) {
+/// Makes this client serve the mirrors of a broker.
+pub fn install(host: MirrorHost) {
     let hub = host.hub.clone();
     let driver = Arc::new(Driver { host, jobs: OnceLock::new() });
     drop((hub.source.set(driver.clone()), hub.operator.set(driver)));

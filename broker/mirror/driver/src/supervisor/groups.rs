@@ -13,7 +13,7 @@ use synod_node::text::shown;
 use synod_wire::mirror::MirrorState;
 
 use super::{Notes, Scan, Selection};
-use crate::mirror::link::{Link, fault};
+use crate::link::{Link, fault};
 
 /// Groups that are read or written at the same time.
 const CONCURRENCY: usize = 32;

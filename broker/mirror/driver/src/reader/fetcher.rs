@@ -13,8 +13,8 @@ use tokio::time::{Instant, timeout_at};
 use super::Key;
 use super::session::{Fetch, Session};
 use super::throttle::Throttle;
-use crate::mirror::host::FETCHED_SIZE;
-use crate::mirror::link::{Link, fault};
+use crate::host::FETCHED_SIZE;
+use crate::link::{Link, fault};
 
 /// The first version with topic ids, by which a source rejects fetches for a re-created topic.
 const FETCH_VERSION: i16 = 13;

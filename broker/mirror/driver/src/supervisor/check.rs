@@ -15,14 +15,14 @@ use synod_wire::mirror::MirrorCheck;
 use super::{
     Notes, Scan, Selection, groups, reverse_mirrors, security, settings, shortened, topics,
 };
-use crate::mirror::host::Host;
-use crate::mirror::link::{Link, fault};
-use crate::mirror::reader::locate::{Locator, Wanted};
+use crate::host::Host;
+use crate::link::{Link, fault};
+use crate::reader::locate::{Locator, Wanted};
 
 /// Topics whose first batch is fetched at the same time.
 const CONCURRENCY: usize = 8;
 
-pub(in crate::mirror) async fn check(host: &Host, link: &Rc<Link>) -> Result<MirrorCheck, Fault> {
+pub(crate) async fn check(host: &Host, link: &Rc<Link>) -> Result<MirrorCheck, Fault> {
     let (image, source) = (&*host.image(), link.topics().await?);
     let source_cluster_id = source.cluster_id().unwrap_or_default().to_owned();
     if image.cluster_id().is_some_and(|own| **own == source_cluster_id) {
@@ -121,7 +121,7 @@ async fn read_first(link: &Link, wanted: &Wanted, offset: u64) -> Result<(), Fau
     let request = FetchRequest { replica_id: -1, max_bytes: 1, topics, ..FetchRequest::default() };
     let response = async { admin.cluster().broker(leader).await?.send(&request).await };
     for data in response.await.map_err(fault)?.responses.into_iter().flat_map(|it| it.partitions) {
-        crate::mirror::reader::check(data.error_code)?;
+        crate::reader::check(data.error_code)?;
         parse(data.records.into_bytes(), offset)?;
     }
     Ok(())

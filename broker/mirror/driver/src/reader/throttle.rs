@@ -7,7 +7,7 @@ use std::time::Duration;
 use synod_node::metadata::mirror::Mirror;
 use tokio::time::{Instant, sleep_until};
 
-use crate::mirror::host::Host;
+use crate::host::Host;
 
 /// The largest and the smallest size that a fetch asks for.
 const FETCH_SIZE: f64 = 4.0 * 1024.0 * 1024.0;

@@ -16,7 +16,7 @@ use synod_wire::messages::describe_configs::{
 };
 
 use super::{Notes, Scan, topics};
-use crate::mirror::link::fault;
+use crate::link::fault;
 
 const COPIED: [&str; 17] = [
     "cleanup.policy",

@@ -20,7 +20,7 @@ use synod_wire::messages::offset_for_leader_epoch::{
 use synod_wire::{ErrorCode, Request, Str};
 
 use super::check;
-use crate::mirror::link::{Link, fault};
+use crate::link::{Link, fault};
 
 /// A slow broker holds up the others' partitions for at most this time.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -30,12 +30,12 @@ const START: i64 = -2;
 const END: i64 = -1;
 
 #[derive(Debug)]
-pub(in crate::mirror) struct Wanted {
-    pub(in crate::mirror) topic: Arc<str>,
-    pub(in crate::mirror) topic_id: TopicId,
-    pub(in crate::mirror) partition: u32,
+pub(crate) struct Wanted {
+    pub(crate) topic: Arc<str>,
+    pub(crate) topic_id: TopicId,
+    pub(crate) partition: u32,
     /// The leader epoch whose end is wanted.
-    pub(in crate::mirror) epoch: Option<i32>,
+    pub(crate) epoch: Option<i32>,
 }
 
 /// The leader's address and what it has.
@@ -47,18 +47,18 @@ type Led<'a> = (usize, &'a Wanted, i32);
 /// An error code, a leader epoch and an offset, by topic and partition.
 type Offsets = BTreeMap<(Str, i32), (ErrorCode, i32, i64)>;
 
-pub(in crate::mirror) struct Locator {
+pub(crate) struct Locator {
     link: Rc<Link>,
     connections: BTreeMap<Rc<str>, Connection>,
 }
 
 impl Locator {
-    pub(in crate::mirror) fn new(link: Rc<Link>) -> Locator {
+    pub(crate) fn new(link: Rc<Link>) -> Locator {
         Locator { link, connections: BTreeMap::new() }
     }
 
     /// Returns an outcome for each partition, in their order.
-    pub(in crate::mirror) async fn locate(&mut self, wanted: &[Wanted]) -> Vec<Outcome> {
+    pub(crate) async fn locate(&mut self, wanted: &[Wanted]) -> Vec<Outcome> {
         let mut topics: Vec<&str> = wanted.iter().map(|it| &*it.topic).collect();
         topics.sort_unstable();
         topics.dedup();
