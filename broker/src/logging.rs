@@ -3,16 +3,18 @@
 //! Text from a client enters an event only through [`shown`](synod_node::text::shown), which
 //! escapes and truncates it.
 
-use crate::config::{Config, LogFormat, LogLevel};
 use std::fs::OpenOptions;
 use std::io::{self, IsTerminal};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
+
 use synod_server::AUDIT;
 use tracing_subscriber::filter::{FilterExt, LevelFilter, Targets};
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use tracing_subscriber::prelude::*;
 use tracing_subscriber::{EnvFilter, Layer, Registry};
+
+use crate::config::{Config, LogFormat, LogLevel};
 
 /// Why logging cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -47,7 +49,7 @@ pub fn start(config: &Config, filter: Option<&str>) -> Result<(), LoggingError> 
     let level = |level: LogLevel| level.to_string().parse().unwrap_or(LevelFilter::INFO);
     let builder = EnvFilter::builder().with_default_directive(level(logging.level).into());
     let text = filter.unwrap_or_default();
-    let filter = builder.parse(of_all_packages(text)).map_err(|error| LoggingError::Filter {
+    let filter = builder.parse(with_moved_targets(text)).map_err(|error| LoggingError::Filter {
         filter: text.to_owned(),
         reason: error.to_string(),
     })?;
@@ -80,25 +82,79 @@ fn lines(
     }
 }
 
-/// What a filter says of `synod_broker` holds for the packages that were a part of it, too.
-fn of_all_packages(filter: &str) -> String {
-    if !filter.contains("synod_broker") {
-        return filter.to_owned();
-    }
-    let parts = ["synod_node", "synod_server"].map(|it| filter.replace("synod_broker", it));
-    format!("{},{filter}", parts.join(","))
+/// Log targets of earlier releases, each with the places that its modules have moved to. A later
+/// row applies to the results of the earlier ones.
+const MOVED_TARGETS: &[(&str, &[&str])] = &[
+    ("synod_broker::mirror", &["synod_mirror_driver"]),
+    ("synod_broker", &["synod_node", "synod_server", "synod_mirror_driver"]),
+    ("synod_client", &["synod_client_core"]),
+    ("synod_node::kv", &["synod_kv"]),
+    ("synod_node", &["synod_cluster", "synod_replica", "synod_groups", "synod_queues", "synod_kv"]),
+];
+
+/// Modules whose files have moved into these folders.
+const NEW_FOLDERS: &[(&str, &[&str])] = &[
+    ("synod_groups::groups::", &["classic"]),
+    ("synod_replica::partition::", &["durability", "maintenance", "produce", "replication"]),
+    (
+        "synod_server::api::",
+        &["cluster", "configs", "groups", "records", "security", "topics", "transactions"],
+    ),
+];
+
+/// Adds to each directive of a filter the same directive for the targets that have moved.
+fn with_moved_targets(filter: &str) -> String {
+    let mut directives: Vec<&str> = filter.split(',').collect();
+    // Of two directives for one target, the later one applies. That must be the more specific one.
+    directives.sort_by_key(|it| it.split('=').next().map(|target| target.matches("::").count()));
+    let expand = |directive: &str| {
+        let mut all = vec![directive.to_owned()];
+        let rests = |all: &[String], old: &str| -> Vec<String> {
+            all.iter().filter_map(|it| Some(it.strip_prefix(old)?.to_owned())).collect()
+        };
+        for (old, targets) in MOVED_TARGETS {
+            for rest in rests(&all, old) {
+                all.extend(targets.iter().map(|new| format!("{new}{rest}")));
+            }
+        }
+        for (parent, folders) in NEW_FOLDERS {
+            for rest in rests(&all, parent) {
+                all.extend(folders.iter().map(|folder| format!("{parent}{folder}::{rest}")));
+            }
+        }
+        all.join(",")
+    };
+    let expanded: Vec<String> = directives.into_iter().map(expand).collect();
+    // A target that the filter names itself wins over the additions.
+    format!("{},{filter}", expanded.join(","))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// Whether the filter enables debug events of the target.
+    macro_rules! debugs {
+        ($filter:expr, $target:expr) => {{
+            let filter = EnvFilter::builder().parse(with_moved_targets($filter)).unwrap();
+            let _guard = tracing::subscriber::set_default(Registry::default().with(filter));
+            tracing::enabled!(target: $target, tracing::Level::DEBUG)
+        }};
+    }
+
     #[test]
-    fn a_filter_for_the_broker_holds_for_all_its_packages() {
-        assert_eq!(of_all_packages("warn"), "warn");
-        let all = of_all_packages("warn,synod_broker::net=debug");
-        assert!(all.contains("synod_node::net=debug") && all.contains("synod_server::net=debug"));
-        assert!(all.ends_with("warn,synod_broker::net=debug"));
-        assert!(EnvFilter::builder().parse(all).is_ok());
+    fn filters_of_earlier_releases_select_the_moved_modules() {
+        const REBALANCE: &str = "synod_groups::groups::classic::rebalance";
+        assert!(debugs!("warn,synod_node::groups::rebalance=debug", REBALANCE));
+        assert!(debugs!("synod_broker=debug", REBALANCE));
+        assert!(!debugs!("synod_node::groups::join=debug", REBALANCE));
+        assert!(!debugs!("synod_groups=warn,synod_node=debug", REBALANCE));
+        assert!(!debugs!("", REBALANCE));
+        assert!(!debugs!("synod_node::kv=warn,synod_node=debug", "synod_kv::store"));
+        assert!(debugs!("synod_node::kv::store=debug", "synod_kv::store"));
+        assert!(debugs!("synod_broker::net=debug", "synod_server::net::frame"));
+        assert!(debugs!("synod_server::api::fetch=debug", "synod_server::api::records::fetch"));
+        assert!(debugs!("synod_broker::mirror=debug", "synod_mirror_driver::link"));
+        assert!(debugs!("synod_client::cluster=debug", "synod_client_core::cluster"));
     }
 }
