@@ -191,6 +191,17 @@ impl Log {
     ) -> Log {
         let active = Arc::new(Segment::at(storage, dir, 0, config.index_interval_size.get()));
         shared.set_segments(vec![active.clone()]);
+        Log { is_blank: true, ..Log::new(storage, dir, config, shared, active) }
+    }
+
+    /// A log with the state of an empty directory, whose active segment is the last of `shared`.
+    pub(super) fn new(
+        storage: &Arc<dyn Storage>,
+        dir: &Path,
+        config: LogConfig,
+        shared: Arc<Shared>,
+        active: Arc<Segment>,
+    ) -> Log {
         Log {
             storage: storage.clone(),
             dir: dir.to_owned(),
@@ -223,7 +234,7 @@ impl Log {
             is_compacting: false,
             rewritten: Arc::default(),
             is_repaired: false,
-            is_blank: true,
+            is_blank: false,
             poisoned: false,
         }
     }

@@ -30,8 +30,7 @@ use crate::log::unsynced::Unsynced;
 use crate::log_error::{Corruption, LogError, LogResult};
 use crate::planted::{PlantedBug, is_planted};
 use crate::rewrite::{PATCHING_EXTENSION, finish_patch};
-use crate::segment::Segment;
-use crate::segment::seal;
+use crate::segment::{Segment, seal};
 use crate::snapshots::{SNAPSHOT_SUFFIX, Snapshots};
 use crate::start::StartFile;
 use crate::storage::{EntryKind, Storage};
@@ -166,39 +165,22 @@ fn recover(
     // If the progress is lost, snapshots may list aborted transactions with removed markers.
     let snapshots_end = if is_progress_lost { segments[0].base() } else { end };
     let snapshots = open_snapshots(&storage, dir, found.snapshots, snapshots_end)?;
+    let shared = Arc::new(Shared::new(segments, epochs.clone(), start));
     let mut log = Log {
-        shared: Arc::new(Shared::new(segments, epochs.clone(), start)),
-        dir: dir.to_owned(),
-        storage: storage.clone(),
-        config,
-        active,
         segment_synced_end: durable_end,
         durable_end,
-        wal_end: 0,
         unsynced: Unsynced::from(end),
-        staged: None,
-        rolled: Vec::new(),
-        dir_changes: 1,
-        durable_dir_changes: 0,
-        syncs: Vec::new(),
-        next_sync_id: 0,
         sync_before_append: found.segments.last().is_some_and(|(_, size)| *size > 0),
         stored_epoch_count: epochs.entries().partition_point(|e| e.start < durable_end),
         epochs,
         epochs_file: Arc::new(epochs_file),
         start_file: Arc::new(start_file),
-        producers: Default::default(),
         snapshots: Arc::new(snapshots),
-        fence: Arc::default(),
         maintenance: begin_maintenance(&unsealed, durable_end),
         faulty: tail_faulty,
         corrupt: report.faulty.clone(),
         progress: Arc::new(progress),
-        is_compacting: false,
-        rewritten: Arc::default(),
-        is_repaired: false,
-        is_blank: false,
-        poisoned: false,
+        ..Log::new(&storage, dir, config, shared, active)
     };
     log.rolled = log.undurable_segments();
     log.begin_producers()?;
