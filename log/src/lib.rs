@@ -88,7 +88,9 @@ pub use crate::log::recovery::RecoveryReport;
 pub use crate::log::{LazyLog, Log};
 pub use crate::log_error::{Corruption, LogError};
 pub use crate::memory::MemoryStorage;
-pub use crate::mmap::{is_resident, merge_freed_memory_at_once, populate};
+#[expect(deprecated, reason = "a released name")]
+pub use crate::mmap::merge_freed_memory_at_once;
+pub use crate::mmap::{is_resident, populate};
 pub use crate::os::OsStorage;
 pub use crate::producers::{ProducerBatch, ProducerCheck, ProducerState, ProducerStates};
 pub use crate::storage::{File, Storage};

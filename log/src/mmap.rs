@@ -229,6 +229,7 @@ pub fn populate(bytes: &[u8]) -> bool {
 /// Disables glibc's fast bins, so that small blocks are coalesced when they are freed. Otherwise
 /// the allocating thread later coalesces them all at once, which stalls a shard for 50 ms after
 /// another thread has dropped its large map. Call it first in `main`.
+#[deprecated(note = "Synod no longer uses it")]
 pub fn merge_freed_memory_at_once() {
     #[cfg(target_env = "gnu")]
     // SAFETY: the call takes two numbers, and holds the allocator's lock. Blocks that wait to be

@@ -173,6 +173,7 @@ impl MemoryStorage {
     }
 
     /// Makes every operation take `slowness` times its usual virtual time.
+    #[deprecated(note = "Synod no longer uses it")]
     pub fn set_slowness(&self, slowness: u64) {
         self.world().slowness = slowness;
     }

@@ -84,6 +84,7 @@ impl Wal {
 
     /// How many partitions the files are needed for.
     #[must_use]
+    #[deprecated(note = "Synod no longer uses it")]
     pub fn needed_count(&self) -> usize {
         self.slots.iter().map(|slot| slot.needed.len()).sum()
     }
