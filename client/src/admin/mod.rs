@@ -54,8 +54,8 @@ pub use group_configs::GroupConfigEntry;
 pub use groups::{GroupDescription, GroupMember, ListedGroup, ReachableGroups};
 pub use hanging::HangingTransaction;
 pub use lag::PartitionLag;
-#[cfg(feature = "cli")]
-pub(crate) use quorum::BrokerStatus;
+#[doc(hidden)]
+pub use quorum::BrokerStatus;
 /// The former name of [`ReplicaFault`].
 pub use quorum::ReplicaFault as ReplicaTrouble;
 /// The former name of [`ReplicaStatus`].

@@ -48,16 +48,17 @@ pub struct RegisteredBroker {
 
 /// A registered broker with its operator-set state. This is a separate type because applications
 /// construct and match [`RegisteredBroker`], so adding fields there would break them.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct BrokerStatus {
+#[doc(hidden)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct BrokerStatus {
     #[serde(flatten)]
-    pub(crate) broker: RegisteredBroker,
+    pub broker: RegisteredBroker,
     /// Its replicas are reassigned to other brokers, and it gets no new ones.
     #[serde(default)]
-    pub(crate) drained: bool,
+    pub drained: bool,
     /// It leads nothing, and keeps its replicas however long it is down.
     #[serde(default)]
-    pub(crate) maintenance: bool,
+    pub maintenance: bool,
 }
 
 impl BrokerStatus {

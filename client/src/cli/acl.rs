@@ -122,7 +122,7 @@ pub(super) async fn run(command: AclCommand) -> Result<(), Failure> {
         [permission, &it.principal, operation, kind, &it.name, pattern, &it.host].map(str::to_owned)
     };
     let heading = ["PERMISSION", "PRINCIPAL", "OPERATION", "RESOURCE", "NAME", "PATTERN", "HOST"];
-    args.show(&rules, |rules| print_table(heading, &rules.iter().map(row).collect::<Vec<_>>()))
+    args.report(rules, |rules| print_table(heading, &rules.iter().map(row).collect::<Vec<_>>()))
 }
 
 impl AddArgs {

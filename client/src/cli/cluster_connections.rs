@@ -1,21 +1,22 @@
 //! `synod cluster connections`
 
 use std::cmp::Reverse;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::json;
 use synod_wire::messages::operate_cluster::OperateClusterRequest;
 use synod_wire::{ApiKey, ErrorCode};
 
 use super::cluster::bytes;
 use super::connect::{AdminArgs, parse_timeout};
-use super::each_broker::{self, Skipped};
-use super::output::{Failure, print_table, shown};
+use super::each_broker;
+use super::output::{Failure, print_table, publish, shown};
 use crate::Error;
 use crate::admin::Admin;
+use crate::cli::reports::{Connection, Connections};
 
 /// Arguments of `cluster connections`.
 #[derive(Debug, Args)]
@@ -72,36 +73,10 @@ enum Column {
     Sent,
 }
 
-#[derive(Serialize, Deserialize)]
-struct Connection {
-    #[serde(skip_deserializing)]
-    broker: i32,
-    /// Unique within one run of the broker.
-    id: u64,
-    listener: String,
-    tls: bool,
-    address: SocketAddr,
-    /// `None` until the client has authenticated.
-    principal: Option<String>,
-    client_id: Option<String>,
-    software: Option<String>,
-    age_ms: u64,
-    idle_ms: u64,
-    requests: u64,
-    received_bytes: u64,
-    sent_bytes: u64,
-}
-
 #[derive(Deserialize)]
 struct Page {
     connections: Vec<Connection>,
     next: Option<u64>,
-}
-
-#[derive(Serialize)]
-struct Listing {
-    connections: Vec<Connection>,
-    skipped: Vec<Skipped>,
 }
 
 pub(super) async fn run(args: ConnectionsArgs) -> Result<(), Failure> {
@@ -112,9 +87,10 @@ pub(super) async fn run(args: ConnectionsArgs) -> Result<(), Failure> {
     let mut connections: Vec<_> = all.filter(|it| args.selects(it)).collect();
     sort(&mut connections, args.sort);
     connections.truncate(args.limit.unwrap_or(usize::MAX));
-    let listing = Listing { connections, skipped };
+    let listing = Connections { connections, skipped };
     args.admin.show(&listing, print_listing)?;
     each_broker::report(&listing.skipped);
+    publish(listing);
     Ok(())
 }
 
@@ -172,7 +148,7 @@ fn sort(all: &mut [Connection], column: Column) {
     }
 }
 
-fn print_listing(listing: &Listing) -> Result<(), Failure> {
+fn print_listing(listing: &Connections) -> Result<(), Failure> {
     let text = |text: &Option<String>| shown(text.as_ref().filter(|it| !it.is_empty()));
     let row = |it: &Connection| {
         [

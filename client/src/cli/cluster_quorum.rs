@@ -9,6 +9,7 @@ use super::output::{Failure, complain, print_json, print_table, shown};
 use super::survey::METADATA_TOPIC;
 use super::topic_names::did_you_mean;
 use crate::admin::{Admin, BrokerStatus, ReplicaRole, ReplicaStatus};
+use crate::cli::reports::ListedBroker;
 use crate::cluster::TopicPartition;
 
 type Statuses = BTreeMap<TopicPartition, ReplicaStatus>;
@@ -44,17 +45,6 @@ fn name_silent(asked: &[Asked]) {
     }
 }
 
-#[derive(Serialize)]
-struct BrokerLine<'a> {
-    #[serde(flatten)]
-    status: &'a BrokerStatus,
-    controller: bool,
-    /// Partitions that it holds and leads, the metadata group aside.
-    replicas: usize,
-    leads: usize,
-    error: Option<&'a str>,
-}
-
 pub(super) async fn brokers(args: BrokersArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
     let asked = ask(&admin).await?;
@@ -63,18 +53,19 @@ pub(super) async fn brokers(args: BrokersArgs) -> Result<(), Failure> {
     let lines = asked.iter().map(|Asked { status, answer }| {
         let data = || answer.iter().flatten().filter(|(at, _)| **at != metadata);
         let own = answer.as_ref().ok().and_then(|held| held.get(&metadata));
-        BrokerLine {
-            status,
+        ListedBroker {
+            status: status.clone(),
             controller: own.as_ref().is_some_and(leads),
             replicas: data().count(),
             leads: data().map(|(_, it)| it).filter(leads).count(),
-            error: answer.as_ref().err().map(String::as_str),
+            error: answer.as_ref().err().cloned(),
         }
     });
-    let lines: Vec<BrokerLine<'_>> = lines.collect();
-    if args.admin.json {
-        return print_json(&lines);
-    }
+    let lines: Vec<_> = lines.collect();
+    args.admin.report(lines, |lines| print_brokers(lines, &asked))
+}
+
+fn print_brokers(lines: &[ListedBroker], asked: &[Asked]) -> Result<(), Failure> {
     let rows = lines.iter().map(|line| {
         let broker = &line.status.broker;
         let state = match line.error {
@@ -101,7 +92,7 @@ pub(super) async fn brokers(args: BrokersArgs) -> Result<(), Failure> {
     let heading =
         ["BROKER", "KAFKA", "PEER", "HTTP", "RACK", "INCARNATION", "REPLICAS", "LEADS", "STATE"];
     print_table(heading, &rows.collect::<Vec<_>>())?;
-    name_silent(&asked);
+    name_silent(asked);
     Ok(())
 }
 

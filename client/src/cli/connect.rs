@@ -6,7 +6,7 @@ use clap::Args;
 use serde::Serialize;
 
 use super::access::Access;
-use super::output::{Failure, print_json};
+use super::output::{Failure, print_json, publish};
 use crate::ClientConfig;
 use crate::admin::Admin;
 
@@ -50,6 +50,17 @@ impl AdminArgs {
         plain: impl FnOnce(&T) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         if self.json { print_json(result) } else { plain(result) }
+    }
+
+    /// Prints a result like [`Self::show`], and passes it to the program that embeds the command.
+    pub(super) fn report<T: Serialize + Send + Sync + 'static>(
+        &self,
+        report: T,
+        plain: impl FnOnce(&T) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        self.show(&report, plain)?;
+        publish(report);
+        Ok(())
     }
 }
 

@@ -141,7 +141,7 @@ fn commands(admin: &AdminArgs) -> Vec<(&'static str, Run<'_>)> {
 
 /// Runs a command and keeps what it prints.
 async fn view(name: &str, run: Run<'_>, deadline: Instant) -> Diagnostic {
-    let (result, Captured { output, mut errors }) = capture(within(deadline, run)).await;
+    let (result, Captured { output, mut errors, .. }) = capture(within(deadline, run)).await;
     // These two fail when they find a problem, although their output is complete.
     let is_verdict = !output.is_empty() && ["doctor.json", "cluster/health.json"].contains(&name);
     errors.extend(result.err().filter(|_| !is_verdict));

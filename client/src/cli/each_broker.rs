@@ -3,19 +3,12 @@
 use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
-use serde::Serialize;
 use synod_wire::ErrorCode;
 
 use super::output::{Failure, complain};
 use crate::Error;
 use crate::admin::Admin;
-
-/// A broker that is missing from a result.
-#[derive(Serialize)]
-pub(super) struct Skipped {
-    broker: i32,
-    reason: String,
-}
+use crate::cli::reports::Skipped;
 
 /// Runs `query` on all brokers at once, or on `only` one. Brokers that are down are tried too.
 ///

@@ -14,6 +14,7 @@ use super::output::{Failure, all_well, print, print_table, shown};
 use super::{group_config, topic_names, watch};
 use crate::Error;
 use crate::admin::{Admin, GroupDescription, GroupMember, PartitionLag, ReachableGroups};
+use crate::cli::reports::ResetOffset;
 use crate::cluster::{Isolation, OffsetSpec, PerPartition, TopicPartition};
 use crate::consumer::{CommittedOffset, Start};
 
@@ -203,14 +204,6 @@ fn print_described(group: &Described) -> Result<(), Failure> {
     print_table(heading, &group.members.iter().map(row).collect::<Vec<_>>())
 }
 
-#[derive(Serialize)]
-struct Moved {
-    topic: String,
-    partition: i32,
-    before: Option<i64>,
-    after: i64,
-}
-
 async fn reset(args: ResetArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
     let group = &args.group;
@@ -246,15 +239,15 @@ pub(super) fn show_reset(
     offsets: &BTreeMap<TopicPartition, CommittedOffset>,
     targets: &BTreeMap<TopicPartition, i64>,
 ) -> Result<(), Failure> {
-    let moved = targets.iter().map(|(partition, &after)| Moved {
+    let moved = targets.iter().map(|(partition, &after)| ResetOffset {
         topic: partition.topic.to_string(),
         partition: partition.partition,
         before: offsets.get(partition).map(|committed| committed.offset),
         after,
     });
     let moved: Vec<_> = moved.collect();
-    args.show(&moved, |moved| {
-        let row = |moved: &Moved| {
+    args.report(moved, |moved| {
+        let row = |moved: &ResetOffset| {
             let (partition, after) = (moved.partition.to_string(), moved.after.to_string());
             [moved.topic.clone(), partition, shown(moved.before), after]
         };

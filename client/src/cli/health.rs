@@ -2,24 +2,11 @@
 
 use std::time::Duration;
 
-use serde::Serialize;
-
 use super::cluster::HealthArgs;
 use super::deadline::Deadline;
 use super::output::{Failure, complain, print};
 use super::survey::{Problem, Survey};
-
-/// What is wrong, if anything.
-#[derive(Serialize)]
-struct Health {
-    healthy: bool,
-    brokers: usize,
-    partitions: usize,
-    /// One sentence for each cause.
-    problems: Vec<String>,
-    /// Brokers that are drained or in maintenance. They do not change the exit code.
-    warnings: Vec<String>,
-}
+use crate::cli::reports::Health;
 
 /// Succeeds only when every broker answers where it says it is, every partition has a leader, and
 /// every replica is there, intact, and in sync.
@@ -28,8 +15,9 @@ pub(super) async fn run(args: HealthArgs) -> Result<(), Failure> {
         None => judge(&Survey::take_settled(&args.admin.admin().await?).await?),
         Some(limit) => wait(&args, limit).await?,
     };
-    args.admin.show(&health, print_health)?;
-    match health.problems.len() {
+    let problem_count = health.problems.len();
+    args.admin.report(health, print_health)?;
+    match problem_count {
         0 => Ok(()),
         1 => Err(Failure::failed("unhealthy: 1 problem")),
         count => Err(Failure::failed(format!("unhealthy: {count} problems"))),

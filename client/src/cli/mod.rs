@@ -50,6 +50,8 @@ mod reassign;
 pub mod records;
 mod recover;
 mod replace;
+#[doc(hidden)]
+pub mod reports;
 mod retention;
 mod schedule;
 mod sizes;

@@ -13,6 +13,7 @@ use super::output::{Failure, print, print_table};
 use super::stuck::explain;
 use super::{complete, reassign, topic_names};
 use crate::admin::{Admin, ClusterOperation, Outlook, PlannedMove, Reassignment};
+use crate::cli::reports::ReassignmentProgress;
 use crate::cluster::TopicPartition;
 
 /// Arguments of `topic move`.
@@ -112,43 +113,26 @@ pub(super) async fn change(args: MoveArgs) -> Result<(), Failure> {
     })
 }
 
-#[derive(Serialize)]
-struct Move {
-    topic: String,
-    partition: i32,
-    replicas: Vec<i32>,
-    adding: Vec<i32>,
-    removing: Vec<i32>,
-    /// Records that the adding replica furthest behind lacks, where its leader tells.
-    records_left: Option<u64>,
-    /// Bytes that the adding replicas copy in all.
-    bytes: Option<u64>,
-    bytes_left: Option<u64>,
-    /// False: it is planned, and waits for its turn.
-    running: bool,
-    /// Why it cannot go on.
-    stuck: Option<String>,
-}
-
 pub(super) async fn list(args: MovesArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
     let wait = args.wait.filter(|_| !args.dry_run);
-    let mut moves: Vec<Move> = match (admin.operate(&ClusterOperation::Look, true).await, wait) {
-        (Err(crate::Error::Unsupported { .. }), None) => {
-            admin.reassignments().await?.into_iter().map(Move::from).collect()
-        }
-        (outlook, Some(limit)) => {
-            follow(&admin, outlook?, limit, !args.admin.json, |it| it.move_count == 0).await?;
-            Vec::new()
-        }
-        (outlook, None) => planned(&admin, outlook?).await,
-    };
+    let mut moves: Vec<ReassignmentProgress> =
+        match (admin.operate(&ClusterOperation::Look, true).await, wait) {
+            (Err(crate::Error::Unsupported { .. }), None) => {
+                admin.reassignments().await?.into_iter().map(ReassignmentProgress::from).collect()
+            }
+            (outlook, Some(limit)) => {
+                follow(&admin, outlook?, limit, !args.admin.json, |it| it.move_count == 0).await?;
+                Vec::new()
+            }
+            (outlook, None) => planned(&admin, outlook?).await,
+        };
     tell_what_is_left(&admin, &mut moves).await;
-    args.admin.show(&moves, |moves| {
+    args.admin.report(moves, |moves| {
         if moves.is_empty() {
             return print("no reassignment is in progress\n");
         }
-        let row = |it: &Move| {
+        let row = |it: &ReassignmentProgress| {
             let left = it.records_left.map_or("-".into(), |left| left.to_string());
             let partition = format!("{}-{}", it.topic, it.partition);
             [
@@ -172,7 +156,7 @@ pub(super) async fn list(args: MovesArgs) -> Result<(), Failure> {
     })
 }
 
-async fn planned(admin: &Admin, mut outlook: Outlook) -> Vec<Move> {
+async fn planned(admin: &Admin, mut outlook: Outlook) -> Vec<ReassignmentProgress> {
     let copied = Copied::ask(admin, &outlook).await;
     explain(admin, &mut outlook).await;
     let moves = outlook.moves.into_iter().map(|it| {
@@ -182,7 +166,7 @@ async fn planned(admin: &Admin, mut outlook: Outlook) -> Vec<Move> {
         } = it;
         removing.retain(|id| !to.contains(id));
         let replicas = [&to[..], &removing].concat();
-        Move {
+        ReassignmentProgress {
             topic,
             partition,
             replicas,
@@ -198,7 +182,7 @@ async fn planned(admin: &Admin, mut outlook: Outlook) -> Vec<Move> {
     moves.collect()
 }
 
-impl From<Reassignment> for Move {
+impl From<Reassignment> for ReassignmentProgress {
     fn from(it: Reassignment) -> Self {
         let Reassignment { partition, replicas, adding, removing } = it;
         let (topic, partition) = (partition.topic.to_string(), partition.partition);
@@ -218,7 +202,7 @@ impl From<Reassignment> for Move {
 }
 
 /// Asks every broker concerned where its replicas end. Apache Kafka's do not tell.
-async fn tell_what_is_left(admin: &Admin, moves: &mut [Move]) {
+async fn tell_what_is_left(admin: &Admin, moves: &mut [ReassignmentProgress]) {
     let brokers: BTreeSet<i32> = moves.iter().flat_map(|it| &it.replicas).copied().collect();
     let mut ends = BTreeMap::new();
     for broker in brokers {

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Args;
-use serde::Serialize;
 use synod_wire::ErrorCode;
 
 use super::cluster::bytes;
@@ -16,6 +15,7 @@ use super::copying::{self, ids};
 use super::deadline::Deadline;
 use super::output::{Failure, print, print_table, shown};
 use crate::admin::{Admin, ClusterOperation as Operation, Outlook, ReplicaFault};
+use crate::cli::reports::{BrokerReplicas, OperationReport};
 
 /// How long `remove` waits unless it is told.
 const DAY: Duration = Duration::from_secs(86_400);
@@ -73,38 +73,20 @@ pub struct VoterArgs {
     pub never: bool,
 }
 
-#[derive(Serialize)]
-struct Report {
-    dry_run: bool,
-    #[serde(flatten)]
-    broker: Option<Held>,
-    #[serde(flatten)]
-    outlook: Outlook,
-}
-
-impl Report {
+impl OperationReport {
     async fn of(
         admin: &Admin,
         dry_run: bool,
         broker: Option<i32>,
         stuck: usize,
         outlook: Outlook,
-    ) -> Result<Report, Failure> {
+    ) -> Result<OperationReport, Failure> {
         let topics = admin.topics().await?;
         let partitions = || topics.iter().flat_map(|it| &it.partitions);
         let count = |id| partitions().filter(|it| it.replicas.contains(&id)).count();
-        let broker = broker.map(|broker| Held { broker, replicas: count(broker), stuck });
-        Ok(Report { dry_run, broker, outlook })
+        let broker = broker.map(|broker| BrokerReplicas { broker, replicas: count(broker), stuck });
+        Ok(OperationReport { dry_run, broker, outlook })
     }
-}
-
-#[derive(Serialize)]
-struct Held {
-    broker: i32,
-    /// Replicas that it has.
-    replicas: usize,
-    /// Those of them that no other broker can take.
-    stuck: usize,
 }
 
 pub(super) async fn on_broker(
@@ -143,8 +125,8 @@ pub(super) async fn run(
     if let Some(limit) = args.wait.filter(|_| !args.dry_run) {
         outlook = copying::follow(&admin, outlook, limit, !args.admin.json, is_done).await?;
     }
-    let report = Report::of(&admin, args.dry_run, broker, 0, outlook).await?;
-    args.admin.show(&report, |report| tell(&operation, report))
+    let report = OperationReport::of(&admin, args.dry_run, broker, 0, outlook).await?;
+    args.admin.report(report, |report| tell(&operation, report))
 }
 
 /// Drains a broker, and removes it if that is the operation. If the cluster cannot complete that,
@@ -158,8 +140,8 @@ async fn drain(
     let planned = admin.operate(operation, true).await?;
     let stuck = stranded_on(&planned, id);
     if args.dry_run || stuck > 0 {
-        let report = Report::of(admin, true, Some(id), stuck, planned).await?;
-        return args.admin.show(&report, |report| tell(operation, report)).and(match stuck {
+        let report = OperationReport::of(admin, true, Some(id), stuck, planned).await?;
+        return args.admin.report(report, |report| tell(operation, report)).and(match stuck {
             0 => Ok(()),
             _ => Err(Failure::failed(format!("{}; nothing was changed", no_capacity(stuck)))),
         });
@@ -179,8 +161,8 @@ async fn drain(
     };
     match completed {
         Ok(outlook) => {
-            let report = Report::of(admin, false, Some(id), 0, outlook).await?;
-            args.admin.show(&report, |report| tell(operation, report))
+            let report = OperationReport::of(admin, false, Some(id), 0, outlook).await?;
+            args.admin.report(report, |report| tell(operation, report))
         }
         Err(reason) if was_drained => Err(drain_goes_on(Failure::Failed(reason), id)),
         Err(reason) => match admin.operate(&Operation::Undrain(id), false).await {
@@ -270,7 +252,7 @@ async fn check_copies(admin: &Admin, lost: i32) -> Result<(), Failure> {
 
 fn tell(
     operation: &Operation,
-    Report { dry_run, broker, outlook }: &Report,
+    OperationReport { dry_run, broker, outlook }: &OperationReport,
 ) -> Result<(), Failure> {
     let is = match (dry_run, outlook.move_count) {
         _ if broker.as_ref().is_some_and(|it| it.stuck > 0) => "cannot be",

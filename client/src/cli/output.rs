@@ -1,9 +1,11 @@
 //! Standard output, failures and exit codes.
 
+use std::any::Any;
 use std::cell::RefCell;
 use std::fmt::Display;
 use std::io::{self, Write};
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use serde::Serialize;
 use synod_wire::security::Escaped;
@@ -20,6 +22,15 @@ tokio::task_local! {
 pub(super) struct Captured {
     pub(super) output: String,
     pub(super) errors: Vec<String>,
+    pub(super) report: Option<Report>,
+}
+
+/// The typed result of a command.
+pub(super) type Report = Arc<dyn Any + Send + Sync>;
+
+/// Passes a command's result to the caller of [`capture`], if there is one.
+pub(super) fn publish(report: impl Any + Send + Sync) {
+    let _ = CAPTURED.try_with(|it| it.borrow_mut().report = Some(Arc::new(report)));
 }
 
 /// Runs a command and returns its output instead of printing it.

@@ -3,13 +3,13 @@
 use std::net::IpAddr;
 
 use clap::{Args, Subcommand};
-use serde::Serialize;
 use synod_wire::size::split_unit;
 
 use super::connect::AdminArgs;
 use super::output::{Failure, print_table};
 use super::principal;
 use crate::admin::{Admin, QuotaEntity};
+use crate::cli::reports::Quota;
 
 const KEYS: [&str; 5] = [
     "producer_byte_rate",
@@ -92,13 +92,6 @@ pub struct Whose {
     admin: AdminArgs,
 }
 
-#[derive(Serialize)]
-struct Quota {
-    entity: QuotaEntity,
-    key: String,
-    value: f64,
-}
-
 pub(super) async fn run(command: QuotaCommand) -> Result<(), Failure> {
     let (quotas, whose) = match command {
         QuotaCommand::Set(SetArgs { quotas, mut whose }) => {
@@ -136,7 +129,7 @@ pub(super) async fn run(command: QuotaCommand) -> Result<(), Failure> {
     };
     let row = |it: &Quota| [it.entity.to_string(), it.key.clone(), it.value.to_string()];
     let rows: Vec<_> = quotas.iter().map(row).collect();
-    whose.admin.show(&quotas, |_| print_table(["FOR", "QUOTA", "VALUE"], &rows))
+    whose.admin.report(quotas, |_| print_table(["FOR", "QUOTA", "VALUE"], &rows))
 }
 
 async fn all(admin: &Admin) -> Result<Vec<Quota>, Failure> {

@@ -34,7 +34,7 @@ pub(super) async fn list(args: ListArgs) -> Result<(), Failure> {
             format!("in {}", between(now_ms, it.expires_ms)),
         ]
     };
-    args.admin.show(&topics, |topics| {
+    args.admin.report(topics, |topics| {
         let rows: Vec<_> = topics.iter().map(row).collect();
         print_table(["TOPIC", "ID", "PARTITIONS", "SIZE", "DELETED", "EXPIRES"], &rows)
     })

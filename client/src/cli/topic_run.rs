@@ -19,9 +19,8 @@ use super::topic::{
 use super::topic_names::{self, Patterns, suggesting};
 use super::{consume, moves, place, produce, schedule, time, topic_alter, topic_deleted};
 use crate::Error;
-use crate::admin::{
-    Admin, ConfigEntry, ConfigResource, ConfigSource, NewTopic, ReplicaCompaction, ScheduleStatus,
-};
+use crate::admin::{Admin, ConfigEntry, ConfigResource, ConfigSource, NewTopic};
+use crate::cli::reports::{DescribedConfig, DescribedPartition, DescribedTopic, ListedTopic};
 use crate::cluster::{
     FoundOffset, Isolation, OffsetSpec, Partition, PerPartition, Topic, TopicPartition,
 };
@@ -113,16 +112,6 @@ async fn delete(args: DeleteArgs) -> Result<(), Failure> {
     .await
 }
 
-#[derive(Serialize)]
-struct ListedTopic<'a> {
-    name: &'a str,
-    partitions: usize,
-    replicas: usize,
-    internal: bool,
-    /// Bytes of one replica of each partition.
-    size: Option<u64>,
-}
-
 /// The topics that `list` and `describe` show: those named, those that match, or all.
 async fn selected(
     admin: &Admin,
@@ -153,54 +142,21 @@ async fn list(args: ListArgs) -> Result<(), Failure> {
     let listed: Vec<_> = topics
         .iter()
         .map(|topic| ListedTopic {
-            name: &topic.name,
+            name: topic.name.to_string(),
             partitions: topic.partitions.len(),
             replicas: topic.partitions.first().map_or(0, |partition| partition.replicas.len()),
             internal: topic.is_internal,
             size: sizes.of_topic(topic),
         })
         .collect();
-    args.admin.show(&listed, |listed| {
-        let row = |topic: &ListedTopic<'_>| {
+    args.admin.report(listed, |listed| {
+        let row = |topic: &ListedTopic| {
             let (partitions, replicas) = (topic.partitions.to_string(), topic.replicas.to_string());
-            [topic.name.to_owned(), partitions, replicas, bytes(topic.size)]
+            [topic.name.clone(), partitions, replicas, bytes(topic.size)]
         };
         let rows: Vec<_> = listed.iter().map(row).collect();
         print_table(["TOPIC", "PARTITIONS", "REPLICAS", "SIZE"], &rows)
     })
-}
-
-#[derive(Serialize)]
-struct DescribedTopic {
-    name: String,
-    id: String,
-    internal: bool,
-    partitions: Vec<DescribedPartition>,
-    configs: Vec<DescribedConfig>,
-}
-
-#[derive(Serialize)]
-struct DescribedPartition {
-    partition: i32,
-    leader: Option<i32>,
-    leader_epoch: i32,
-    replicas: Vec<i32>,
-    in_sync: Vec<i32>,
-    offline: Vec<i32>,
-    start_offset: Option<i64>,
-    end_offset: Option<i64>,
-    error: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    compaction: Option<ReplicaCompaction>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    schedule: Option<ScheduleStatus>,
-}
-
-#[derive(Serialize)]
-struct DescribedConfig {
-    name: String,
-    value: Option<String>,
-    default: bool,
 }
 
 async fn describe(args: DescribeArgs) -> Result<(), Failure> {
@@ -234,7 +190,7 @@ async fn describe(args: DescribeArgs) -> Result<(), Failure> {
         }
         described.push(topic);
     }
-    args.admin.show(&described, |described| {
+    args.admin.report(described, |described| {
         described.iter().enumerate().try_for_each(|(index, topic)| {
             if index > 0 {
                 print("\n")?;

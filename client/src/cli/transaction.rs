@@ -10,6 +10,7 @@ use super::connect::AdminArgs;
 use super::output::{Failure, print, print_table, shown};
 use super::topic_names;
 use crate::admin::{HangingTransaction, TransactionDescription};
+use crate::cli::reports::{HangingSummary, TransactionSummary};
 use crate::cluster::TopicPartition;
 
 /// What to do with transactions.
@@ -71,14 +72,6 @@ pub(super) async fn run(command: TransactionCommand) -> Result<(), Failure> {
     }
 }
 
-#[derive(Serialize)]
-struct Listed {
-    id: String,
-    state: String,
-    producer_id: i64,
-    coordinator: i32,
-}
-
 async fn list(args: ListArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
     if args.hanging {
@@ -87,15 +80,15 @@ async fn list(args: ListArgs) -> Result<(), Failure> {
     let all = admin.transactions().await?;
     let is_open = |state: &str| state == "Ongoing" || state.starts_with("Prepare");
     let wanted = all.into_iter().filter(|it| !args.open || is_open(&it.state));
-    let listed = wanted.map(|it| Listed {
+    let listed = wanted.map(|it| TransactionSummary {
         id: it.id,
         state: it.state,
         producer_id: it.producer_id,
         coordinator: it.coordinator,
     });
     let listed: Vec<_> = listed.collect();
-    args.admin.show(&listed, |listed| {
-        let row = |it: &Listed| {
+    args.admin.report(listed, |listed| {
+        let row = |it: &TransactionSummary| {
             let (producer, coordinator) = (it.producer_id.to_string(), it.coordinator.to_string());
             [it.id.clone(), it.state.clone(), producer, coordinator]
         };
@@ -104,26 +97,17 @@ async fn list(args: ListArgs) -> Result<(), Failure> {
     })
 }
 
-#[derive(Serialize)]
-struct Hanging {
-    topic: String,
-    partition: i32,
-    producer_id: i64,
-    producer_epoch: i16,
-    first_offset: i64,
-}
-
 /// `from` heads the column of their first offsets.
 fn show_hanging(args: &AdminArgs, all: &[HangingTransaction], from: &str) -> Result<(), Failure> {
-    let all = all.iter().map(|it| Hanging {
+    let all = all.iter().map(|it| HangingSummary {
         topic: it.partition.topic.to_string(),
         partition: it.partition.partition,
         producer_id: it.producer_id,
         producer_epoch: it.producer_epoch,
         first_offset: it.first_offset,
     });
-    args.show(&all.collect::<Vec<_>>(), |all| {
-        let row = |it: &Hanging| {
+    args.report(all.collect::<Vec<_>>(), |all| {
+        let row = |it: &HangingSummary| {
             let (producer, offset) = (it.producer_id.to_string(), it.first_offset.to_string());
             [it.topic.clone(), it.partition.to_string(), producer, offset]
         };

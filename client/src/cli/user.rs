@@ -14,6 +14,7 @@ use super::access::settings::{Source, secret};
 use super::connect::AdminArgs;
 use super::each::{Outcome, for_each};
 use super::output::{Failure, complain, print, print_table};
+use super::reports::{Credential, ListedUser};
 use super::{ask, embedded, replace_file};
 use crate::admin::{Admin, ConfigResource, User};
 use crate::security::{random, scram};
@@ -175,15 +176,15 @@ async fn list(args: AdminArgs) -> Result<(), Failure> {
     let users = args.admin().await?.users().await?;
     let listed = users.iter().map(|user| {
         let each = user.iterations.iter();
-        let each = each.map(|(it, count)| json!({ "mechanism": it.name(), "iterations": count }));
-        json!({ "name": user.name, "credentials": each.collect::<Vec<_>>() })
+        let each = each.map(|(it, &iterations)| Credential { iterations, mechanism: it.name() });
+        ListedUser { credentials: each.collect(), name: user.name.clone() }
     });
     let row = |user: &User| {
         let names: Vec<_> = user.iterations.keys().map(|mechanism| mechanism.name()).collect();
         [user.name.clone(), names.join(",")]
     };
     let rows: Vec<_> = users.iter().map(row).collect();
-    args.show(&listed.collect::<Vec<_>>(), |_| print_table(["USER", "MECHANISMS"], &rows))
+    args.report(listed.collect::<Vec<_>>(), |_| print_table(["USER", "MECHANISMS"], &rows))
 }
 
 async fn delete(args: DeleteArgs) -> Result<(), Failure> {

@@ -1,10 +1,12 @@
 //! ACLs.
 
 use maud::{Markup, html};
-use serde_json::Value;
+use serde::Serialize;
+use serde_json::json;
 use synod_client::cli::CommandLine;
+use synod_client::wire::security::{Acl, PatternType, Permission};
 
-use super::view::{Fields, View, choice, with_options};
+use super::view::{View, choice, with_options};
 use crate::action::Action;
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
@@ -36,14 +38,20 @@ const OPERATIONS: [(&str, &str); 11] = [
 ];
 
 /// The label of a value in a command's output.
-fn label<'a>(labels: &[(&str, &'a str)], value: &'a str) -> &'a str {
-    labels.iter().find(|it| it.0 == value.replace('_', "-")).map_or(value, |it| it.1)
+fn label(labels: &[(&str, &str)], value: impl Serialize) -> String {
+    let name = json_name(value);
+    labels.iter().find(|it| it.0 == name.replace('_', "-")).map_or(name, |it| it.1.into())
+}
+
+/// The name of an enum's variant in the output of `acl list --json`.
+fn json_name(value: impl Serialize) -> String {
+    json!(value).as_str().unwrap_or_default().into()
 }
 
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let principal = request.params().get("principal");
     let line = principal.into_iter().fold(CommandLine::new("acl list"), CommandLine::arg);
-    let view = match View::load(&request, line).await {
+    let view = match View::<Vec<Acl>>::load(&request, line).await {
         Err(problem) if problem.message.ends_with("(SECURITY_DISABLED)") => {
             let advice = html! {
                 p { "Every client may do everything. Set acl.enabled and acl.super_users on all brokers:" }
@@ -66,28 +74,28 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
             }))
         }
         (table.filter("Filter ACLs"))
-        (table.rows(view.items().iter().map(|acl| row(&request, acl)).collect()))
+        (table.rows(view.report.iter().map(|acl| row(&request, acl)).collect()))
         (view.command())
     };
     let form = ui::form(&request, link("acl-create", &[]), "Add", fields(principal));
     Ok(Page::new("acls", "ACLs", body).tools(ui::dialog(&request, "Add ACL", form)).into())
 }
 
-fn row(request: &Request, acl: &Value) -> Vec<Cell> {
-    let permission = label(&PERMISSIONS, acl.text("permission"));
-    let tone = if permission == "Allow" { Tone::Good } else { Tone::Bad };
+fn row(request: &Request, acl: &Acl) -> Vec<Cell> {
+    let permission = &label(&PERMISSIONS, acl.permission);
+    let tone = if acl.permission == Permission::Allow { Tone::Good } else { Tone::Bad };
     let name = html! {
-        (ui::text(acl.text("name")))
-        @if acl["pattern_type"] == "prefixed" { " " (ui::badge(Tone::Neutral, "Prefix")) }
+        (ui::text(&acl.name))
+        @if acl.pattern_type == PatternType::Prefixed { " " (ui::badge(Tone::Neutral, "Prefix")) }
     };
-    let delete = link("acl-delete", &[("acl", &acl.to_string())]);
+    let delete = link("acl-delete", &[("acl", &json!(acl).to_string())]);
     vec![
-        acl.text_cell("principal"),
+        Cell::text(&acl.principal),
         Cell::markup(ui::badge(tone, permission)).sorted_as(permission),
-        Cell::text(label(&OPERATIONS, acl.text("operation"))),
-        Cell::text(label(&RESOURCES, acl.text("resource_type"))),
-        Cell::markup(name).sorted_as(acl.text("name")),
-        acl.text_cell("host"),
+        Cell::text(label(&OPERATIONS, acl.operation)),
+        Cell::text(label(&RESOURCES, acl.resource_type)),
+        Cell::markup(name).sorted_as(&acl.name),
+        Cell::text(&acl.host),
         Cell::markup(html! { .actions { (ui::button(request, delete, "Delete", Tone::Bad)) } }),
     ]
 }
@@ -132,38 +140,47 @@ pub(crate) async fn create(request: Request) -> Result<Response, Problem> {
 }
 
 pub(crate) async fn delete(request: Request) -> Result<Response, Problem> {
-    let acl = serde_json::from_str(request.params().required("acl")?).unwrap_or_default();
-    let action = Action::new("Delete ACL", deletion(&acl)?)
+    let acl = request.params().required("acl")?;
+    let action = Action::new("Delete ACL", deletion(acl)?)
         .destructive("The change applies to running clients at once.");
     action.run(&request, link("acls", &[])).await
 }
 
 /// The command that deletes this ACL and no other.
-fn deletion(acl: &Value) -> Result<CommandLine, Problem> {
-    let (resource, name) = (acl.text("resource_type").replace('_', "-"), acl.text("name"));
+fn deletion(json: &str) -> Result<CommandLine, Problem> {
+    let ambiguous = || {
+        Problem::bad_request(
+            "this ACL cannot be selected on its own; use synod acl delete with its principal",
+        )
+    };
+    let acl: Acl = serde_json::from_str(json).map_err(|_| ambiguous())?;
+    let (resource, name) = (json_name(acl.resource_type).replace('_', "-"), &acl.name);
     // The command splits topics at commas, so it would match the ACLs of other topics.
     if RESOURCES.iter().all(|it| it.0 != resource) || resource == "topic" && name.contains(',') {
-        return Err(Problem::bad_request(
-            "this ACL cannot be selected on its own; use synod acl delete with its principal",
-        ));
+        return Err(ambiguous());
     }
-    let line = CommandLine::new("acl delete").arg(acl.text("principal"));
-    let line = with_resource(line, &resource, name, acl["pattern_type"] == "prefixed");
-    let filters = ["permission", "operation", "host"].into_iter();
-    Ok(filters.fold(line, |line, name| line.option(name, acl.text(name))))
+    let line = CommandLine::new("acl delete").arg(&acl.principal);
+    let line = with_resource(line, &resource, name, acl.pattern_type == PatternType::Prefixed);
+    let line = line.option("permission", json_name(acl.permission));
+    Ok(line.option("operation", json_name(acl.operation)).option("host", &acl.host))
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
     fn a_deletion_that_could_match_other_acls_is_rejected() {
-        assert!(deletion(&json!({"resource_type": "topic", "name": "a,b"})).is_err());
-        assert!(deletion(&json!({"resource_type": "delegation_token", "name": "a"})).is_err());
-        assert!(deletion(&Value::Null).is_err());
-        assert!(deletion(&json!({"resource_type": "group", "name": "a,b"})).is_ok());
+        let delete = |resource_type: &str, name: &str| {
+            let acl = json!({
+                "resource_type": resource_type, "pattern_type": "literal", "name": name,
+                "principal": "User:a", "host": "*", "operation": "read", "permission": "allow",
+            });
+            deletion(&acl.to_string())
+        };
+        assert!(delete("topic", "a,b").is_err());
+        assert!(delete("delegation_token", "a").is_err());
+        assert!(deletion("null").is_err());
+        assert!(delete("group", "a,b").is_ok());
     }
 }

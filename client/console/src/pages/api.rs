@@ -2,7 +2,6 @@
 
 use maud::html;
 
-use super::view::Fields;
 use crate::api::openapi::DOCUMENT;
 use crate::request::Request;
 use crate::response::{Problem, Response};
@@ -18,11 +17,11 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
                 "DELETE" => Tone::Bad,
                 _ => Tone::Warning,
             };
-            let command = operation.text("x-synod-command");
+            let command = operation["x-synod-command"].as_str().unwrap_or_default();
             rows.push(vec![
                 Cell::markup(ui::badge(tone, method)).sorted_as(method),
                 Cell::markup(html! { code { (path) } }).sorted_as(path),
-                operation.text_cell("summary"),
+                Cell::text(operation["summary"].as_str().unwrap_or_default()),
                 Cell::markup(html! { span .muted.mono { (command) } }).sorted_as(command),
             ]);
         }

@@ -1,10 +1,11 @@
 //! Brokers: drain, maintenance, decommissioning and rebalancing.
 
 use maud::{Markup, html};
-use serde_json::Value;
+use synod_client::admin::RegisteredBroker;
+use synod_client::cli::reports::{ListedBroker, OperationReport};
 use synod_client::cli::{CommandLine, Effect};
 
-use super::view::{Fields, View, count};
+use super::view::{View, count, ids_cell, optional_cell, signed};
 use crate::action::Action;
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
@@ -14,15 +15,17 @@ use crate::ui::{self, Cell, Page, Table, Tone, format};
 const PREVIEW_ROWS: usize = 20;
 
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
-    let view = View::load(&request, CommandLine::new("cluster brokers")).await?;
-    let rows = view.items().iter().map(|broker| {
+    let view =
+        View::<Vec<ListedBroker>>::load(&request, CommandLine::new("cluster brokers")).await?;
+    let rows = view.report.iter().map(|broker| {
+        let RegisteredBroker { id, kafka, rack, .. } = &broker.status.broker;
         vec![
-            Cell::text(format!("Broker {}", broker["id"])).sorted_by(broker.int("id").unwrap_or(0)),
+            Cell::text(format!("Broker {id}")).sorted_by(i64::from(*id)),
             Cell::markup(state(broker)),
-            broker.text_cell("kafka"),
-            broker.text_cell("rack"),
-            broker.number_cell("replicas"),
-            broker.number_cell("leads"),
+            Cell::text(kafka),
+            optional_cell(rack),
+            Cell::number(signed(broker.replicas)),
+            Cell::number(signed(broker.leads)),
             Cell::markup(buttons(&request, broker)),
         ]
     });
@@ -41,34 +44,34 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     Ok(Page::new("brokers", "Brokers", body).tools(tools).live(3).into())
 }
 
-fn state(broker: &Value) -> Markup {
+fn state(broker: &ListedBroker) -> Markup {
     html! {
-        span .row title=[broker["error"].as_str()] {
-            @if broker.is("lost") { (ui::badge(Tone::Bad, "Offline")) }
-            @else if broker["error"].is_string() { (ui::badge(Tone::Bad, "Not responding")) }
+        span .row title=[broker.error.as_deref()] {
+            @if broker.status.broker.lost { (ui::badge(Tone::Bad, "Offline")) }
+            @else if broker.error.is_some() { (ui::badge(Tone::Bad, "Not responding")) }
             @else { (ui::badge(Tone::Good, "Up")) }
-            @if broker.is("controller") { (ui::badge(Tone::Neutral, "Controller")) }
-            @if broker.is("maintenance") { (ui::badge(Tone::Warning, "Maintenance")) }
-            @if broker.is("drained") {
-                (ui::badge(Tone::Warning, if broker["replicas"] == 0 { "Drained" } else { "Draining" }))
+            @if broker.controller { (ui::badge(Tone::Neutral, "Controller")) }
+            @if broker.status.maintenance { (ui::badge(Tone::Warning, "Maintenance")) }
+            @if broker.status.drained {
+                (ui::badge(Tone::Warning, if broker.replicas == 0 { "Drained" } else { "Draining" }))
             }
         }
     }
 }
 
-fn buttons(request: &Request, broker: &Value) -> Markup {
-    let id = broker["id"].to_string();
+fn buttons(request: &Request, broker: &ListedBroker) -> Markup {
+    let id = broker.status.broker.id.to_string();
     let button = |operation, label, tone| {
         let action = link("broker-operate", &[("operation", operation), ("broker", &id)]);
         ui::button(request, action, label, tone)
     };
     html! {
         .actions {
-            @if broker.is("maintenance") { (button("end-maintenance", "End maintenance", Tone::Neutral)) }
+            @if broker.status.maintenance { (button("end-maintenance", "End maintenance", Tone::Neutral)) }
             @else { (button("maintenance", "Maintenance", Tone::Neutral)) }
-            @if broker.is("drained") {
+            @if broker.status.drained {
                 (button("undrain", "Undrain", Tone::Neutral))
-                @if broker["replicas"] == 0 { (button("decommission", "Decommission", Tone::Bad)) }
+                @if broker.replicas == 0 { (button("decommission", "Decommission", Tone::Bad)) }
             } @else { (button("drain", "Drain", Tone::Neutral)) }
         }
     }
@@ -107,21 +110,21 @@ pub(crate) async fn operate(request: Request) -> Result<Response, Problem> {
     let title = form.get("broker").map_or(title.into(), |id| format!("{title} {id}"));
     let mut action = Action::new(title, line.clone());
     if line.effect() == Effect::Destructive && !Action::is_confirmed(&request) {
-        let plan = View::dry_run(&request, &line).await?;
+        let plan = View::<OperationReport>::dry_run(&request, &line).await?;
         action = action.destructive(consequence).preview(preview(&request, &plan));
     }
     action.run(&request, link("brokers", &[])).await
 }
 
-fn preview(request: &Request, view: &View) -> Markup {
-    let plan = &view.json;
-    let rows = plan.items("moves").iter().take(PREVIEW_ROWS).map(|it| {
+fn preview(request: &Request, view: &View<OperationReport>) -> Markup {
+    let plan = &view.report.outlook;
+    let rows = plan.moves.iter().take(PREVIEW_ROWS).map(|it| {
         vec![
-            Cell::text(format!("{}-{}", it.text("topic"), it["partition"])),
-            Cell::text(it.ids("from")),
-            Cell::text(it.ids("to")),
-            Cell::bytes(it.int("bytes")),
-            it.text_cell("stuck"),
+            Cell::text(format!("{}-{}", it.topic, it.partition)),
+            ids_cell(&it.from),
+            ids_cell(&it.to),
+            Cell::bytes(signed(it.bytes)),
+            optional_cell(&it.stuck),
         ]
     });
     let shown = rows.len();
@@ -129,9 +132,9 @@ fn preview(request: &Request, view: &View) -> Markup {
     html! {
         (view.warnings())
         (ui::stats(&[
-            ("Partitions to reassign", count(plan.int("move_count"))),
-            ("Data to copy", html! { (format::bytes(plan.int("bytes").unwrap_or(0))) }),
-            ("Leaderships to move", count(plan.int("leaderships"))),
+            ("Partitions to reassign", count(signed(plan.move_count))),
+            ("Data to copy", html! { (format::bytes(signed(plan.bytes).unwrap_or(0))) }),
+            ("Leaderships to move", count(signed(plan.leaderships))),
         ]))
         @if shown > 0 { (Table::new(request, &columns).page(rows.collect(), shown)) }
     }

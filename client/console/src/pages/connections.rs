@@ -2,8 +2,9 @@
 
 use maud::html;
 use synod_client::cli::CommandLine;
+use synod_client::cli::reports::Connections;
 
-use super::view::{Fields, View, duration_cell};
+use super::view::{View, duration_cell, optional_cell, signed};
 use crate::request::Request;
 use crate::response::{Problem, Response};
 use crate::ui::{self, Cell, Page, Table, Tone};
@@ -22,22 +23,22 @@ const COLUMNS: [&str; 10] = [
 ];
 
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
-    let view = View::load(&request, CommandLine::new("cluster connections")).await?;
-    let rows = view.json.items("connections").iter().map(|it| {
+    let view = View::<Connections>::load(&request, CommandLine::new("cluster connections")).await?;
+    let rows = view.report.connections.iter().map(|it| {
         let address = html! {
-            (it.text("address")) @if it.is("tls") { " " (ui::badge(Tone::Good, "TLS")) }
+            (it.address) @if it.tls { " " (ui::badge(Tone::Good, "TLS")) }
         };
         vec![
-            it.text_cell("client_id"),
-            it.text_cell("principal"),
-            Cell::markup(address).sorted_as(it.text("address")),
-            it.text_cell("software"),
-            it.number_cell("broker"),
-            duration_cell(it.int("age_ms")),
-            duration_cell(it.int("idle_ms")),
-            it.number_cell("requests"),
-            Cell::bytes(it.int("received_bytes")),
-            Cell::bytes(it.int("sent_bytes")),
+            optional_cell(&it.client_id),
+            optional_cell(&it.principal),
+            Cell::markup(address).sorted_as(&it.address.to_string()),
+            optional_cell(&it.software),
+            Cell::number(signed(it.broker)),
+            duration_cell(signed(it.age_ms)),
+            duration_cell(signed(it.idle_ms)),
+            Cell::number(signed(it.requests)),
+            Cell::bytes(signed(it.received_bytes)),
+            Cell::bytes(signed(it.sent_bytes)),
         ]
     });
     let table = Table::new(&request, &COLUMNS);

@@ -4,11 +4,12 @@ use std::cmp::Reverse;
 
 use maud::html;
 use synod_client::cli::CommandLine;
+use synod_client::cli::reports::RedriveCounts;
 use synod_client::consumer::ConsumerRecord;
 
 use super::newest::{self, excerpt, header, record_link, text_header};
 use super::queues::{self, DEAD_LETTER_TOPIC};
-use super::view::{Fields, View, count, equivalent};
+use super::view::{View, count, equivalent, signed};
 use crate::action::Action;
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
@@ -80,10 +81,10 @@ pub(crate) async fn redrive(request: Request) -> Result<Response, Problem> {
          deleted from the dead-letter topic.",
     );
     if !Action::is_confirmed(&request) {
-        let counted = View::dry_run(&request, &line).await?.json;
+        let counted = View::<RedriveCounts>::dry_run(&request, &line).await?.report;
         action = action.preview(ui::stats(&[
-            ("Records to move", count(counted.int("moved"))),
-            ("Skipped, because the original is gone", count(counted.int("skipped"))),
+            ("Records to move", count(signed(counted.moved))),
+            ("Skipped, because the original is gone", count(signed(counted.skipped))),
         ]));
     }
     action.run(&request, link("dead-letters", &[("id", id)])).await

@@ -1,10 +1,10 @@
 //! The keys of the KV store.
 
 use maud::{Markup, html};
-use serde_json::Value;
 use synod_client::cli::CommandLine;
+use synod_client::cli::reports::{KeyEntry, KeyListing};
 
-use super::view::{Fields, View, count, with_options};
+use super::view::{View, count, optional_cell, with_options};
 use crate::action::Action;
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
@@ -52,24 +52,24 @@ pub(super) fn prefix_form(request: &Request) -> Markup {
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let prefix = request.params().get("prefix").unwrap_or_default();
     let line = CommandLine::new("kv get").arg(prefix).flag("prefix").flag("keys-only");
-    let view = match View::load(&request, line.option("limit", LISTED_KEYS)).await {
+    let view = match View::<KeyListing>::load(&request, line.option("limit", LISTED_KEYS)).await {
         Ok(view) => view,
         Err(problem) => return unavailable(&request, ("keys", "KV store"), problem),
     };
-    let rows = view.json.items("keys").iter().map(|it| {
-        let key = match it["key"].as_str() {
+    let rows = view.report.keys.iter().map(|it| {
+        let key = match it.key.as_deref() {
             Some(key) => Cell::link(key, link("key", &[("key", key)])),
-            None => Cell::text(format!("Base64: {}", it.text("key_base64"))),
+            None => Cell::text(format!("Base64: {}", it.key_base64.as_deref().unwrap_or(""))),
         };
-        let numbers = ["version", "create_revision", "mod_revision"].map(|key| it.number_cell(key));
-        [key].into_iter().chain(numbers).chain([it.text_cell("lease")]).collect()
+        let numbers = [it.version, it.create_revision, it.mod_revision].map(Cell::number);
+        [key].into_iter().chain(numbers).chain([optional_cell(&it.lease)]).collect()
     });
     let empty = ui::empty(
         if prefix.is_empty() { "No keys" } else { "No keys with this prefix" },
         html! { p { "Write one here, with an etcd client, or so:" } (ui::command("synod kv put KEY VALUE")) },
     );
     let columns = ["Key", "#Version", "#Created at revision", "#Modified at revision", "Lease"];
-    let total = view.json.int("count");
+    let total = Some(view.report.count);
     let body = html! {
         (prefix_form(&request))
         @if total > Some(LISTED_KEYS) {
@@ -92,19 +92,20 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
 
 pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     let key = request.params().required("key")?;
-    let view = View::load(&request, CommandLine::new("kv get").arg(key)).await?;
-    let entry = &view.json["keys"][0];
-    let (title, value) = match entry["value"].as_str() {
+    let view = View::<KeyListing>::load(&request, CommandLine::new("kv get").arg(key)).await?;
+    let entry = view.report.keys.first();
+    let entry = entry.ok_or_else(|| Problem::not_found(format!("there is no key {key}")))?;
+    let (title, value) = match entry.value.as_deref() {
         Some(text) => ("Value", text),
-        None => ("Value in Base64", entry.text("value_base64")),
+        None => ("Value in Base64", entry.value_base64.as_deref().unwrap_or_default()),
     };
     let shown: String = value.chars().take(SHOWN_CHARACTERS).collect();
     let body = html! {
         (ui::stats(&[
-            ("Version", count(entry.int("version"))),
-            ("Created at revision", count(entry.int("create_revision"))),
-            ("Modified at revision", count(entry.int("mod_revision"))),
-            ("Lease", html! { (entry["lease"].as_str().unwrap_or("None")) }),
+            ("Version", count(Some(entry.version))),
+            ("Created at revision", count(Some(entry.create_revision))),
+            ("Modified at revision", count(Some(entry.mod_revision))),
+            ("Lease", html! { (entry.lease.as_deref().unwrap_or("None")) }),
         ]))
         (ui::card(title, html! {
             pre .code { (shown) }
@@ -113,7 +114,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
         (view.command())
     };
     // A browser would change the carriage returns and NUL characters of a value in a form.
-    let is_editable = entry["value"] == shown && !shown.contains(['\r', '\0']);
+    let is_editable = entry.value.as_ref() == Some(&shown) && !shown.contains(['\r', '\0']);
     let tools = html! {
         @if is_editable { (ui::dialog(&request, "Edit", edit_form(&request, entry))) }
         (ui::button(&request, link("key-delete", &[("key", key)]), "Delete", Tone::Bad))
@@ -122,11 +123,12 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
 }
 
 /// Saving fails if the key has changed since the page was loaded.
-fn edit_form(request: &Request, entry: &Value) -> Markup {
-    let revision = entry["mod_revision"].to_string();
-    let target =
-        [("key", entry.text("key")), ("if-revision", &revision), ("lease", entry.text("lease"))];
-    let value = Field::new("value", "Value").value(entry.text("value")).area();
+fn edit_form(request: &Request, entry: &KeyEntry) -> Markup {
+    let revision = entry.mod_revision.to_string();
+    let [key, value, lease] =
+        [&entry.key, &entry.value, &entry.lease].map(|it| it.as_deref().unwrap_or_default());
+    let target = [("key", key), ("if-revision", &revision), ("lease", lease)];
+    let value = Field::new("value", "Value").value(value).area();
     ui::form(request, link("key-put", &target), "Save", value)
 }
 

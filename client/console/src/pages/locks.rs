@@ -1,11 +1,11 @@
 //! Locks, with their holders and waiters.
 
 use maud::{Markup, html};
-use serde_json::Value;
 use synod_client::cli::CommandLine;
+use synod_client::cli::reports::{Contender, DescribedLease, Lock};
 
 use super::keys;
-use super::view::{Fields, View};
+use super::view::View;
 use crate::action::Action;
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
@@ -17,23 +17,23 @@ const LISTED: usize = 10;
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let prefix = request.params().get("prefix");
     let line = prefix.into_iter().fold(CommandLine::new("kv locks"), CommandLine::arg);
-    let view = match View::load(&request, line).await {
+    let view = match View::<Vec<Lock>>::load(&request, line).await {
         Ok(view) => view,
         Err(problem) => return keys::unavailable(&request, ("locks", "Locks"), problem),
     };
-    let rows = view.items().iter().map(|lock| {
-        let (holder, waiters) = (&lock["holder"], lock.items("waiters"));
+    let rows = view.report.iter().map(|lock| {
+        let (holder, waiters) = (&lock.holder, &lock.waiters);
         let queue = html! {
             @if waiters.is_empty() { span .muted { "None" } }
             ol .waiters { @for waiter in waiters.iter().take(LISTED) { li { (contender(waiter)) } } }
             @if waiters.len() > LISTED { span .muted { "and " (waiters.len() - LISTED) " more" } }
         };
-        let release = link("lock-release", &[("lease", holder.text("lease"))]);
+        let release = link("lock-release", &[("lease", &holder.lease)]);
         let release = ui::button(&request, release, "Release", Tone::Bad);
         vec![
-            lock.text_cell("name"),
-            Cell::markup(contender(holder)).sorted_as(holder.text("value")),
-            holder.number_cell("token"),
+            Cell::text(&lock.name),
+            Cell::markup(contender(holder)).sorted_as(&holder.value),
+            Cell::number(holder.token),
             Cell::markup(queue).sorted_by(waiters.len() as i64),
             Cell::markup(html! { .actions { (release) } }),
         ]
@@ -52,17 +52,19 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     Ok(Page::new("locks", "Locks", body).live(5).into())
 }
 
-fn contender(it: &Value) -> Markup {
-    html! { (ui::text(it.text("value"))) " " span .muted.mono { "lease " (it.text("lease")) } }
+fn contender(it: &Contender) -> Markup {
+    html! { (ui::text(&it.value)) " " span .muted.mono { "lease " (it.lease) } }
 }
 
 pub(crate) async fn release(request: Request) -> Result<Response, Problem> {
     let id = request.params().required("lease")?;
-    let lease = View::load(&request, CommandLine::new("lease describe").arg(id)).await?.json;
-    let keys = lease.items("keys");
+    let lease = View::<DescribedLease>::load(&request, CommandLine::new("lease describe").arg(id))
+        .await?
+        .report;
+    let keys = &lease.keys;
     let preview = html! {
         p { "Keys that are deleted with the lease: " (keys.len()) }
-        ul { @for key in keys.iter().take(LISTED) { li .mono { (ui::text(key.as_str().unwrap_or(""))) } } }
+        ul { @for key in keys.iter().take(LISTED) { li .mono { (ui::text(key)) } } }
     };
     let action = Action::new("Release lock", CommandLine::new("lease revoke").arg(id)).destructive(
         "The holder's lease is revoked, and the first waiter gets the lock. The holder may \

@@ -1,10 +1,10 @@
 //! Mirrors of other clusters: their lag, what is stuck, and their promotion.
 
 use maud::{Markup, html};
-use serde_json::Value;
 use synod_client::cli::CommandLine;
+use synod_client::wire::mirror::{MirrorState, MirrorStatus, MirroredTopicStatus};
 
-use super::view::{self, Fields, View, count, duration, duration_cell, topic_cell, with_options};
+use super::view::{self, View, count, duration, duration_cell, signed, topic_cell, with_options};
 use crate::action::Action;
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
@@ -20,16 +20,16 @@ const OPERATIONS: [(&str, &str); 5] = [
 ];
 
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
-    let view = View::load(&request, CommandLine::new("mirror status")).await?;
-    let rows = view.items().iter().map(|it| {
-        let name = it.text("name");
+    let view = View::<Vec<MirrorStatus>>::load(&request, CommandLine::new("mirror status")).await?;
+    let rows = view.report.iter().map(|it| {
+        let name = &it.name;
         vec![
             Cell::link(name, link("mirror", &[("name", name)])),
             Cell::text(source(it)),
             Cell::markup(mirror_state(it)),
-            Cell::number(it.items("topics").len() as i64),
-            Cell::bytes(it["lag"].int("bytes")),
-            duration_cell(it["lag"].int("ms")),
+            Cell::number(it.topics.len() as i64),
+            Cell::bytes(signed(it.lag.bytes)),
+            duration_cell(signed(it.lag.ms)),
         ]
     });
     let empty = html! {
@@ -59,45 +59,49 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
 
 pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     let name = request.params().required("name")?;
-    let view = View::load(&request, CommandLine::new("mirror status").arg(name)).await?;
-    let mirror = view.items().first().unwrap_or(&Value::Null);
-    let (lag, topics) = (&mirror["lag"], mirror.items("topics"));
-    let bytes = |key| format::bytes(lag.int(key).unwrap_or(0));
+    let view =
+        View::<Vec<MirrorStatus>>::load(&request, CommandLine::new("mirror status").arg(name))
+            .await?;
+    let mirror = view.report.first();
+    let mirror = mirror.ok_or_else(|| Problem::not_found(format!("there is no mirror {name}")))?;
+    let (lag, topics) = (&mirror.lag, &mirror.topics);
+    let bytes = |size: u64| format::bytes(signed(size).unwrap_or(0));
     let rows = topics.iter().map(|it| {
         vec![
-            topic_cell(it.text("name")),
+            topic_cell(&it.name),
             Cell::markup(topic_state(it)),
-            Cell::number(it.items("partitions").len() as i64),
-            it["lag"].number_cell("records"),
-            Cell::bytes(it["lag"].int("bytes")),
-            duration_cell(it["lag"].int("ms")),
+            Cell::number(it.partitions.len() as i64),
+            Cell::number(signed(it.lag.records)),
+            Cell::bytes(signed(it.lag.bytes)),
+            duration_cell(signed(it.lag.ms)),
         ]
     });
     let columns = ["Topic", "State", "#Partitions", "#Lag in records", "#Lag", "#Lag in time"];
     let empty =
         ui::empty("No topics yet", html! { p { "Matching topics appear within seconds." } });
-    let notes = [(Tone::Bad, "problems"), (Tone::Warning, "warnings")];
+    let left_ms = mirror.seconds_left.and_then(signed).map(|it| it.saturating_mul(1000));
+    let notes = [(Tone::Bad, &mirror.problems), (Tone::Warning, &mirror.warnings)];
     let content = html! {
         p { (mirror_state(mirror)) " Source: " (ui::text(&source(mirror))) }
-        @for (tone, key) in notes {
-            @for text in mirror.items(key).iter().filter_map(Value::as_str).take(10) {
+        @for (tone, texts) in notes {
+            @for text in texts.iter().take(10) {
                 (ui::notice(tone, ui::text(text)))
             }
         }
         (ui::stats(&[
             ("Topics", count(Some(topics.len() as i64))),
-            ("Lag", html! { (bytes("bytes")) }),
-            ("Lag in time", duration(lag.int("ms"))),
-            ("Copying", html! { (bytes("bytes_per_second")) "/s" }),
-            ("Time left", duration(mirror.int("seconds_left").map(|it| it.saturating_mul(1000)))),
+            ("Lag", html! { (bytes(lag.bytes)) }),
+            ("Lag in time", duration(signed(lag.ms))),
+            ("Copying", html! { (bytes(lag.bytes_per_second)) "/s" }),
+            ("Time left", duration(left_ms)),
         ]))
         (Table::new(&request, &columns).empty(empty).rows(rows.collect()))
     };
-    let is_copying = mirror.text("state") != "promoted";
-    let is_draining = topics.iter().any(|it| it.text("state") == "draining");
+    let is_copying = mirror.state != MirrorState::Promoted;
+    let is_draining = topics.iter().any(|it| it.state == MirrorState::Draining);
     let offered = OPERATIONS.iter().filter(|(operation, _)| match *operation {
-        "pause" | "promote" => is_copying && !mirror.is("paused"),
-        "resume" => mirror.is("paused") || is_draining,
+        "pause" | "promote" => is_copying && !mirror.paused,
+        "resume" => mirror.paused || is_draining,
         "failover" => is_copying,
         _ => true,
     });
@@ -112,47 +116,43 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     Ok(page.parent("Mirrors", link("mirrors", &[])).tools(tools).live(2).into())
 }
 
-fn source(mirror: &Value) -> String {
-    mirror["settings"]
-        .items("source")
-        .iter()
-        .filter_map(Value::as_str)
-        .collect::<Vec<_>>()
-        .join(", ")
+fn source(mirror: &MirrorStatus) -> String {
+    mirror.settings.source.join(", ")
 }
 
-fn needs_attention(topic: &Value) -> bool {
-    topic.is("source_written") || topic.items("partitions").iter().any(|it| it.is("stopped"))
+fn needs_attention(topic: &MirroredTopicStatus) -> bool {
+    topic.source_written || topic.partitions.iter().any(|it| it.stopped)
 }
 
-fn mirror_state(mirror: &Value) -> Markup {
-    if !mirror.items("problems").is_empty() || mirror.items("topics").iter().any(needs_attention) {
+fn mirror_state(mirror: &MirrorStatus) -> Markup {
+    if !mirror.problems.is_empty() || mirror.topics.iter().any(needs_attention) {
         ui::badge(Tone::Bad, "Needs attention")
-    } else if mirror.is("paused") {
+    } else if mirror.paused {
         ui::badge(Tone::Warning, "Paused")
     } else {
-        state(mirror)
+        state(mirror.state)
     }
 }
 
-fn state(subject: &Value) -> Markup {
-    match subject.text("state") {
-        "mirroring" => ui::badge(Tone::Good, "Mirroring"),
-        "draining" => ui::badge(Tone::Warning, "Draining"),
-        "failing_over" => ui::badge(Tone::Warning, "Failing over"),
-        _ => ui::badge(Tone::Neutral, "Promoted"),
+fn state(state: MirrorState) -> Markup {
+    match state {
+        MirrorState::Mirroring => ui::badge(Tone::Good, "Mirroring"),
+        MirrorState::Draining => ui::badge(Tone::Warning, "Draining"),
+        MirrorState::FailingOver => ui::badge(Tone::Warning, "Failing over"),
+        MirrorState::Promoted => ui::badge(Tone::Neutral, "Promoted"),
     }
 }
 
-fn topic_state(topic: &Value) -> Markup {
+fn topic_state(topic: &MirroredTopicStatus) -> Markup {
+    let partitions = topic.partitions.iter().enumerate();
     let stuck =
-        topic.items("partitions").iter().enumerate().filter(|(_, it)| it["problem"].is_string());
-    let stuck = stuck.min_by_key(|(_, it)| !it.is("stopped"));
-    let is_stopped = stuck.is_some_and(|(_, it)| it.is("stopped"));
+        partitions.filter_map(|(index, it)| Some((index, it.problem.as_ref()?, it.stopped)));
+    let stuck = stuck.min_by_key(|(.., is_stopped)| !is_stopped);
+    let is_stopped = stuck.is_some_and(|(.., is_stopped)| is_stopped);
     html! {
-        @if is_stopped { (ui::badge(Tone::Bad, "Stopped")) } @else { (state(topic)) }
-        @if let Some((index, it)) = stuck { " Partition " (index) ": " (ui::text(it.text("problem"))) }
-        @if topic.is("source_written") {
+        @if is_stopped { (ui::badge(Tone::Bad, "Stopped")) } @else { (state(topic.state)) }
+        @if let Some((index, problem, _)) = stuck { " Partition " (index) ": " (ui::text(problem)) }
+        @if topic.source_written {
             " " (ui::badge(Tone::Bad, "Source written")) " The source has records that this topic lacks."
         }
     }

@@ -1,11 +1,11 @@
 //! Queues: their list, and one queue with its partitions, workers and configs.
 
 use maud::{Markup, html};
-use serde_json::Value;
 use synod_client::cli::CommandLine;
+use synod_client::cli::reports::{Queue, QueueCounts};
 
 use super::trend::Trend;
-use super::view::{self, Fields, View, count, duration, duration_cell, topic_cell, with_options};
+use super::view::{self, View, count, duration, duration_cell, signed, topic_cell, with_options};
 use super::{groups, reset};
 use crate::action::Action;
 use crate::request::{Request, link};
@@ -14,24 +14,21 @@ use crate::ui::{self, Cell, Field, Page, Table, Tone};
 
 pub(super) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
-/// The keys of the record counts, in the order of their columns.
-const COUNTS: [&str; 4] = ["waiting", "in_flight", "retrying", "dead"];
-
 /// The flags that the forms for creating and changing a queue share.
 const CONFIGS: [&str; 4] = ["ordering", "max-deliveries", "lock-duration", "backoff"];
 
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
-    let view = View::load(&request, CommandLine::new("queue list")).await?;
-    let rows = view.items().iter().map(|queue| {
-        let id = queue.text("group");
-        let topics = queue.items("partitions").iter().map(|it| it.text("topic"));
+    let view = View::<Vec<Queue>>::load(&request, CommandLine::new("queue list")).await?;
+    let rows = view.report.iter().map(|queue| {
+        let id = &queue.group;
+        let topics = queue.partitions.iter().map(|it| it.topic.as_str());
         let mut cells = vec![
             Cell::link(id, link("queue", &[("id", id)])),
             Cell::markup(view::topic_links(topics)),
-            Cell::number(queue.items("members").len() as i64),
+            Cell::number(queue.members.len() as i64),
         ];
-        cells.extend(counts(queue));
-        cells.push(Trend::sample(&request, id, queue.int("lag")).cell());
+        cells.extend(counts(&queue.counts));
+        cells.push(Trend::sample(&request, id, queue.counts.lag).cell());
         cells
     });
     let columns = [
@@ -66,12 +63,13 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     Ok(Page::new("queues", "Queues", body).tools(tools).live(3).into())
 }
 
-fn counts(of: &Value) -> impl Iterator<Item = Cell> {
-    COUNTS.map(|key| of.number_cell(key)).into_iter().chain([duration_cell(oldest_ms(of))])
+fn counts(of: &QueueCounts) -> impl Iterator<Item = Cell> {
+    let cells = [of.waiting, of.in_flight, of.retrying, of.dead].map(Cell::number);
+    cells.into_iter().chain([duration_cell(oldest_ms(of))])
 }
 
-fn oldest_ms(of: &Value) -> Option<i64> {
-    view::milliseconds(of["oldest_seconds"].as_f64())
+fn oldest_ms(of: &QueueCounts) -> Option<i64> {
+    view::milliseconds(of.oldest_seconds)
 }
 
 /// `blank` says what an empty field means.
@@ -98,19 +96,21 @@ pub(super) fn page(id: &str, is_dead_letters: bool, body: Markup) -> Page {
 
 pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     let id = request.params().required("id")?;
-    let view = View::load(&request, CommandLine::new("queue describe").arg(id)).await?;
-    let queue = &view.json[0];
-    let trend = Trend::sample(&request, id, queue.int("lag"));
-    let configs = queue["configs"].as_object().into_iter().flatten();
-    let configs = configs.map(|(name, value)| (&**name, ui::text(value.as_str().unwrap_or(""))));
-    let state = [("State", groups::state(queue.text("state")))];
+    let view =
+        View::<Vec<Queue>>::load(&request, CommandLine::new("queue describe").arg(id)).await?;
+    let queue = view.report.first();
+    let queue = queue.ok_or_else(|| Problem::not_found(format!("there is no queue {id}")))?;
+    let trend = Trend::sample(&request, id, queue.counts.lag);
+    let configs = queue.configs.iter().flatten();
+    let configs = configs.map(|(name, value)| (&**name, ui::text(value)));
+    let state = [("State", groups::state(&queue.state))];
     let summary = html! {
         (ui::stats(&[
-            ("Waiting", count(queue.int("waiting"))),
-            ("In flight", count(queue.int("in_flight"))),
-            ("Retrying", count(queue.int("retrying"))),
-            ("Dead", count(queue.int("dead"))),
-            ("Oldest record", duration(oldest_ms(queue))),
+            ("Waiting", count(queue.counts.waiting)),
+            ("In flight", count(queue.counts.in_flight)),
+            ("Retrying", count(queue.counts.retrying)),
+            ("Dead", count(queue.counts.dead)),
+            ("Oldest record", duration(oldest_ms(&queue.counts))),
             ("Trend", trend.badge()),
         ]))
         .columns {
@@ -134,15 +134,15 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     Ok(page(id, false, body).tools(tools).live(2).into())
 }
 
-fn partitions(request: &Request, queue: &Value) -> Markup {
-    let partitions = queue.items("partitions");
+fn partitions(request: &Request, queue: &Queue) -> Markup {
+    let partitions = &queue.partitions;
     let rows = partitions.iter().map(|it| {
-        let place = ["partition", "start_offset", "end_offset"].map(|key| it.number_cell(key));
-        [topic_cell(it.text("topic"))].into_iter().chain(place).chain(counts(it)).collect()
+        let place = [signed(it.partition), it.start_offset, it.end_offset].map(Cell::number);
+        [topic_cell(&it.topic)].into_iter().chain(place).chain(counts(&it.counts)).collect()
     });
-    let failed = partitions.iter().filter(|it| it["error"].is_string());
-    let errors =
-        failed.map(|it| format!("{}-{}: {}", it.text("topic"), it["partition"], it.text("error")));
+    let errors = partitions
+        .iter()
+        .filter_map(|it| Some(format!("{}-{}: {}", it.topic, it.partition, it.error.as_ref()?)));
     let columns = [
         "Topic",
         "#Partition",
@@ -161,13 +161,13 @@ fn partitions(request: &Request, queue: &Value) -> Markup {
     }
 }
 
-fn workers(request: &Request, queue: &Value) -> Markup {
-    let rows = queue.items("members").iter().map(|it| {
-        let texts = ["client_id", "host", "id"].map(|key| it.text_cell(key));
-        texts.into_iter().chain([it.number_cell("partitions")]).collect()
+fn workers(request: &Request, queue: &Queue) -> Markup {
+    let rows = queue.members.iter().map(|it| {
+        let texts = [&it.client_id, &it.host, &it.id].map(Cell::text);
+        texts.into_iter().chain([Cell::number(signed(it.partitions))]).collect()
     });
-    let topic = queue["partitions"][0]["topic"].as_str().unwrap_or("TOPIC");
-    let work = CommandLine::new("queue work").arg(topic).option("group", queue.text("group"));
+    let topic = queue.partitions.first().map_or("TOPIC", |it| &it.topic);
+    let work = CommandLine::new("queue work").arg(topic).option("group", &queue.group);
     let empty = html! {
         p { "Start a share consumer, or run a program for each record:" }
         (ui::command(&format!("{work} -- ./job.sh")))

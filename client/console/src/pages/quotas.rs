@@ -1,10 +1,13 @@
 //! Client quotas.
 
-use maud::{Markup, html};
-use serde_json::Value;
-use synod_client::cli::CommandLine;
+use std::collections::BTreeMap;
 
-use super::view::{Fields, View, choice};
+use maud::{Markup, html};
+use serde_json::json;
+use synod_client::cli::CommandLine;
+use synod_client::cli::reports::Quota;
+
+use super::view::{View, choice};
 use crate::action::Action;
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
@@ -23,7 +26,7 @@ const ENTITY: [(&str, &str, &str); 3] =
     [("user", "user", "User"), ("client-id", "client", "Client id"), ("ip", "ip", "IP address")];
 
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
-    let view = View::load(&request, CommandLine::new("quota list")).await?;
+    let view = View::<Vec<Quota>>::load(&request, CommandLine::new("quota list")).await?;
     let empty = html! {
         p { "A quota throttles a user, a client id or an IP address on each broker. For example:" }
         (ui::command("synod quota set --for-user alice producer_byte_rate=10MB"))
@@ -32,25 +35,26 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
         .empty(ui::empty("No quotas", empty));
     let body = html! {
         (table.filter("Filter quotas"))
-        (table.rows(view.items().iter().map(|quota| row(&request, quota)).collect()))
+        (table.rows(view.report.iter().map(|quota| row(&request, quota)).collect()))
         (view.command())
     };
     let form = ui::form(&request, link("quota-set", &[]), "Set", fields());
     Ok(Page::new("quotas", "Quotas", body).tools(ui::dialog(&request, "Set quota", form)).into())
 }
 
-fn row(request: &Request, quota: &Value) -> Vec<Cell> {
-    let (entity, key) = (&quota["entity"], quota.text("key"));
-    let parts = ENTITY.map(|(part, ..)| match entity.get(part) {
-        Some(Value::Null) => Cell::markup(ui::badge(Tone::Neutral, "Default")),
-        _ => entity.text_cell(part),
+fn row(request: &Request, quota: &Quota) -> Vec<Cell> {
+    let (entity, key) = (&quota.entity, &quota.key);
+    let parts = ENTITY.map(|(part, ..)| match entity.parts().find(|it| it.0 == part) {
+        Some((_, None)) => Cell::markup(ui::badge(Tone::Neutral, "Default")),
+        Some((_, Some(name))) => Cell::text(name),
+        None => Cell::text(""),
     });
-    let value = quota["value"].as_f64().unwrap_or_default();
+    let value = quota.value;
     let limit = match key.ends_with("byte_rate") {
         true => format!("{}/s", format::bytes(value as i64)),
         false => value.to_string(),
     };
-    let delete = link("quota-delete", &[("entity", &entity.to_string()), ("key", key)]);
+    let delete = link("quota-delete", &[("entity", &json!(entity).to_string()), ("key", key)]);
     let rest = [
         Cell::text(key),
         Cell::text(limit).sorted_by(value as i64),
@@ -90,11 +94,12 @@ pub(crate) async fn set(request: Request) -> Result<Response, Problem> {
 
 pub(crate) async fn delete(request: Request) -> Result<Response, Problem> {
     let form = request.params();
-    let entity: Value = serde_json::from_str(form.required("entity")?).unwrap_or_default();
+    let entity: BTreeMap<String, Option<String>> =
+        serde_json::from_str(form.required("entity")?).unwrap_or_default();
     let mut line = CommandLine::new("quota delete").arg(form.required("key")?);
     for (part, suffix, _) in ENTITY {
         if let Some(name) = entity.get(part) {
-            line = with_part(line, suffix, name.as_str());
+            line = with_part(line, suffix, name.as_deref());
         }
     }
     let action = Action::new("Delete quota", line)

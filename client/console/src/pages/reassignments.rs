@@ -1,18 +1,22 @@
 //! Partition reassignments and their progress.
 
 use maud::{Markup, html};
-use serde_json::Value;
 use synod_client::cli::CommandLine;
+use synod_client::cli::reports::ReassignmentProgress;
 
-use super::view::{Fields, View, count, topic_cell, with_options};
+use super::view::{View, count, ids_cell, signed, topic_cell, with_options};
 use crate::action::Action;
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
 use crate::ui::{self, Cell, Field, Page, Table, Tone, format};
 
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
-    let view = View::load(&request, CommandLine::new("cluster reassignments")).await?;
-    let all = view.items();
+    let view = View::<Vec<ReassignmentProgress>>::load(
+        &request,
+        CommandLine::new("cluster reassignments"),
+    )
+    .await?;
+    let all = &view.report;
     let columns =
         ["Topic", "#Partition", "Adding", "Removing", "Progress", "#Data left", "State", ""];
     let empty = html! {
@@ -22,14 +26,15 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
         }
     };
     let table = Table::new(&request, &columns).empty(ui::empty("No reassignments", empty));
-    let number = |is: fn(&&Value) -> bool| count(Some(all.iter().filter(is).count() as i64));
-    let bytes_left = all.iter().filter_map(|it| it.int("bytes_left")).sum();
+    let number =
+        |is: fn(&&ReassignmentProgress) -> bool| count(Some(all.iter().filter(is).count() as i64));
+    let bytes_left = all.iter().filter_map(|it| it.bytes_left.and_then(signed)).sum();
     let progress = html! {
         @if !all.is_empty() {
             (ui::stats(&[
-                ("Running", number(|it| it.is("running") && it["stuck"].is_null())),
-                ("Planned", number(|it| !it.is("running") && it["stuck"].is_null())),
-                ("Stuck", number(|it| it["stuck"].is_string())),
+                ("Running", number(|it| it.running && it.stuck.is_none())),
+                ("Planned", number(|it| !it.running && it.stuck.is_none())),
+                ("Stuck", number(|it| it.stuck.is_some())),
                 ("Data left", html! { (format::bytes(bytes_left)) }),
             ]))
         }
@@ -49,29 +54,29 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     Ok(page.tools(ui::dialog(&request, "Reassign partitions", form)).live(2).into())
 }
 
-fn row(request: &Request, it: &Value) -> Vec<Cell> {
-    let (topic, partition) = (it.text("topic"), it["partition"].to_string());
-    let (total, left) = (it.int("bytes").unwrap_or(0), it.int("bytes_left").unwrap_or(0));
+fn row(request: &Request, it: &ReassignmentProgress) -> Vec<Cell> {
+    let (topic, partition) = (&it.topic, it.partition.to_string());
+    let [total, left] = [it.bytes, it.bytes_left].map(|it| it.and_then(signed).unwrap_or(0));
     let cancel = link("reassign-cancel", &[("topic", topic), ("partition", &partition)]);
     let cancel = html! {
-        @if it.is("running") { .actions { (ui::button(request, cancel, "Cancel", Tone::Bad)) } }
+        @if it.running { .actions { (ui::button(request, cancel, "Cancel", Tone::Bad)) } }
     };
     vec![
         topic_cell(topic),
-        it.number_cell("partition"),
-        Cell::text(it.ids("adding")),
-        Cell::text(it.ids("removing")),
+        Cell::number(signed(it.partition)),
+        ids_cell(&it.adding),
+        ids_cell(&it.removing),
         Cell::markup(ui::meter((total - left) as f64, total as f64)),
-        Cell::bytes(it.int("bytes_left")),
+        Cell::bytes(it.bytes_left.and_then(signed)),
         Cell::markup(state(it)),
         Cell::markup(cancel),
     ]
 }
 
-fn state(it: &Value) -> Markup {
-    match it["stuck"].as_str() {
+fn state(it: &ReassignmentProgress) -> Markup {
+    match it.stuck.as_deref() {
         Some(reason) => html! { (ui::badge(Tone::Bad, "Stuck")) " " (ui::text(reason)) },
-        None if it.is("running") => ui::badge(Tone::Good, "Running"),
+        None if it.running => ui::badge(Tone::Good, "Running"),
         None => ui::badge(Tone::Neutral, "Planned"),
     }
 }

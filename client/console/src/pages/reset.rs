@@ -1,10 +1,10 @@
 //! Resetting the offsets of a consumer group or a queue, after a preview.
 
 use maud::{Markup, html};
-use serde_json::Value;
 use synod_client::cli::CommandLine;
+use synod_client::cli::reports::ResetOffset;
 
-use super::view::{Fields, View, choice, count};
+use super::view::{View, choice, count, signed};
 use crate::action::Action;
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
@@ -47,14 +47,15 @@ pub(super) async fn run(request: &Request, kind: &str) -> Result<Response, Probl
     };
     let topics = form.get("topics").unwrap_or_default().split_whitespace();
     let line = topics.fold(line, |line, topic| line.option("topic", topic));
-    let preview = preview(request, View::dry_run(request, &line).await?.items());
+    let plan = View::<Vec<ResetOffset>>::dry_run(request, &line).await?;
+    let preview = preview(request, &plan.report);
     let action = Action::new("Reset offsets", line)
         .destructive("Consumers continue at the new offsets, so they repeat or skip records.");
     action.preview(preview).run(request, link(kind, &[("id", id)])).await
 }
 
-fn preview(request: &Request, partitions: &[Value]) -> Markup {
-    let change = |it: &Value| Some(it.int("after")?.saturating_sub(it.int("before")?));
+fn preview(request: &Request, partitions: &[ResetOffset]) -> Markup {
+    let change = |it: &ResetOffset| Some(it.after.saturating_sub(it.before?));
     let changes = || partitions.iter().filter_map(change);
     let skipped = changes().map(|it| it.max(0)).reduce(i64::saturating_add);
     let repeated = changes().map(|it| it.saturating_neg().max(0)).reduce(i64::saturating_add);
@@ -65,8 +66,8 @@ fn preview(request: &Request, partitions: &[Value]) -> Markup {
             Some(1..) => ui::badge(Tone::Warning, "Skips records"),
             Some(_) => ui::badge(Tone::Good, "Reads again"),
         };
-        let numbers = ["partition", "before", "after"].map(|key| it.number_cell(key));
-        [it.text_cell("topic")].into_iter().chain(numbers).chain([Cell::markup(effect)]).collect()
+        let numbers = [signed(it.partition), it.before, Some(it.after)].map(Cell::number);
+        [Cell::text(&it.topic)].into_iter().chain(numbers).chain([Cell::markup(effect)]).collect()
     });
     let columns = ["Topic", "#Partition", "#Current offset", "#New offset", "Effect"];
     html! {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use maud::{Markup, html};
 use synod_client::admin::{Admin, ConfigResource, ScheduleStatus};
+use synod_client::cli::reports::DescribedTopic;
 use synod_client::cli::{CommandLine, CommandOutput};
 use synod_client::consumer::ConsumerRecord;
 use synod_client::producer::{Producer, ProducerConfig, ProducerRecord};
@@ -15,7 +16,7 @@ use synod_client::wire::schedule::{
 };
 
 use super::newest::{self, excerpt, header, record_link, text_header};
-use super::view::{self, Fields, View, count, duration_cell, now_ms};
+use super::view::{self, View, count, duration_cell, now_ms, signed};
 use crate::action::Action;
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
@@ -89,14 +90,17 @@ fn due(at_ms: Option<i64>) -> Markup {
 
 pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     let name = request.params().required("name")?;
-    let view = View::load(&request, CommandLine::new("topic describe").arg(name)).await?;
-    let topic = &view.json[0];
-    let target = topic.items("configs").iter().find(|it| it["name"] == TARGET);
-    let target = target.map(|it| it.text("value")).filter(|target| !target.is_empty());
+    let view =
+        View::<Vec<DescribedTopic>>::load(&request, CommandLine::new("topic describe").arg(name))
+            .await?;
+    let topic = view.report.first();
+    let topic = topic.ok_or_else(|| Problem::not_found(format!("there is no topic {name}")))?;
+    let target = topic.configs.iter().find(|it| it.name == TARGET);
+    let target = target.and_then(|it| it.value.as_deref()).filter(|target| !target.is_empty());
     let target =
         target.ok_or_else(|| Problem::not_found(format!("topic {name} has no {TARGET}")))?;
-    let statuses = || topic.items("partitions").iter().map(|it| &it["schedule"]);
-    let blocked = statuses().filter_map(|it| it["blocked"].as_str());
+    let statuses = || topic.partitions.iter().filter_map(|it| it.schedule.as_ref());
+    let blocked = statuses().filter_map(|it| it.blocked.as_deref());
     let blocked: Vec<_> = blocked.map(|reason| format!("Delivery is blocked: {reason}")).collect();
     let mut pending = Pending::default();
     let is_all = newest::read(&request, name, &mut |record| pending.add(&request, record)).await?;
@@ -110,9 +114,9 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
         (view::warnings(&blocked))
         (ui::stats(&[
             ("Target", view::topic_links([target].into_iter())),
-            ("Pending", count(statuses().filter_map(|it| it.int("pending")).reduce(i64::saturating_add))),
-            ("Next due", due(statuses().filter_map(|it| it.int("next_due_ms")).min())),
-            ("Late by", view::duration(statuses().filter_map(|it| it.int("late_ms")).max())),
+            ("Pending", count(statuses().filter_map(|it| signed(it.pending)).reduce(i64::saturating_add))),
+            ("Next due", due(statuses().filter_map(|it| it.next_due_ms).min())),
+            ("Late by", view::duration(statuses().filter_map(|it| signed(it.late_ms)).max())),
         ]))
         @if !is_all {
             (ui::notice(Tone::Neutral, html! { "Only the most recently scheduled records are listed." }))

@@ -2,11 +2,11 @@
 
 use futures_util::future::join_all;
 use maud::{Markup, html};
-use serde_json::Value;
 use synod_client::admin::Admin;
 use synod_client::cli::CommandLine;
+use synod_client::cli::reports::{HangingSummary, TransactionSummary};
 
-use super::view::{self, Fields, View, duration_cell, topic_cell, with_options};
+use super::view::{self, View, duration_cell, signed, topic_cell, with_options};
 use crate::action::Action;
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
@@ -20,20 +20,24 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
         None => "open",
     };
     let line = CommandLine::new("transaction list");
-    let view = View::load(&request, if tab == "all" { line } else { line.flag(tab) }).await?;
+    let line = if tab == "all" { line } else { line.flag(tab) };
+    let command = view::equivalent(&line);
     let (filter, table) = match tab {
-        "hanging" => (html! {}, hanging(&request, &view)),
-        _ => by_id(&request, &view, tab == "open").await?,
+        "hanging" => (html! {}, hanging(&request, &View::load(&request, line).await?)),
+        _ => by_id(&request, &View::load(&request, line).await?, tab == "open").await?,
     };
     let tabs =
         TABS.map(|(name, label)| (label, link("transactions", &[("show", name)]), name == tab));
-    let body =
-        html! { (ui::tabs(&tabs)) (filter) (ui::live("transactions", table)) (view.command()) };
+    let body = html! { (ui::tabs(&tabs)) (filter) (ui::live("transactions", table)) (command) };
     Ok(Page::new("transactions", "Transactions", body).live(5).into())
 }
 
 /// The filter and the table.
-async fn by_id(request: &Request, view: &View, is_open: bool) -> Result<(Markup, Markup), Problem> {
+async fn by_id(
+    request: &Request,
+    view: &View<Vec<TransactionSummary>>,
+    is_open: bool,
+) -> Result<(Markup, Markup), Problem> {
     let columns =
         ["Transactional id", "State", "#Open for", "#Timeout", "Topics", "#Producer id", ""];
     let empty = ui::empty(
@@ -41,15 +45,15 @@ async fn by_id(request: &Request, view: &View, is_open: bool) -> Result<(Markup,
         html! { p { "An open transaction holds back read_committed consumers until it ends." } },
     );
     let table = Table::new(request, &columns).empty(empty);
-    let all: Vec<_> = view.items().iter().filter(|it| table.matches(it.text("id"))).collect();
+    let all: Vec<_> = view.report.iter().filter(|it| table.matches(&it.id)).collect();
     let admin = request.admin().await?;
     let rows =
         join_all(all[table.range(all.len())].iter().map(|it| row(request, &admin, it))).await;
     Ok((table.filter("Filter transactional ids"), table.page(rows, all.len())))
 }
 
-async fn row(request: &Request, admin: &Admin, listed: &Value) -> Vec<Cell> {
-    let (id, state) = (listed.text("id"), listed.text("state"));
+async fn row(request: &Request, admin: &Admin, listed: &TransactionSummary) -> Vec<Cell> {
+    let (id, state) = (&listed.id, &listed.state);
     let details = admin.transaction(id).await.ok();
     let is_open = state == "Ongoing";
     let started_ms = details.as_ref().and_then(|it| it.started_ms).filter(|_| is_open);
@@ -61,20 +65,20 @@ async fn row(request: &Request, admin: &Admin, listed: &Value) -> Vec<Cell> {
         duration_cell(started_ms.map(|at| (view::now_ms() - at).max(0))),
         duration_cell(details.as_ref().map(|it| it.timeout.as_millis() as i64)),
         Cell::markup(view::topic_links(topics)),
-        Cell::text(listed["producer_id"].to_string()),
+        Cell::text(listed.producer_id.to_string()),
         Cell::markup(html! { @if is_open { .actions { (abort) } } }),
     ]
 }
 
-fn hanging(request: &Request, view: &View) -> Markup {
-    let rows = view.items().iter().map(|it| {
-        let (topic, partition) = (it.text("topic"), it["partition"].to_string());
+fn hanging(request: &Request, view: &View<Vec<HangingSummary>>) -> Markup {
+    let rows = view.report.iter().map(|it| {
+        let (topic, partition) = (&it.topic, it.partition.to_string());
         let abort = link("transaction-abort", &[("topic", topic), ("partition", &partition)]);
         vec![
             topic_cell(topic),
-            it.number_cell("partition"),
-            Cell::text(it["producer_id"].to_string()),
-            it.number_cell("first_offset"),
+            Cell::number(signed(it.partition)),
+            Cell::text(it.producer_id.to_string()),
+            Cell::number(it.first_offset),
             Cell::markup(html! { .actions { (ui::button(request, abort, "Abort", Tone::Bad)) } }),
         ]
     });

@@ -2,18 +2,19 @@
 
 use maud::html;
 use synod_client::cli::CommandLine;
+use synod_client::cli::reports::ListedUser;
 
-use super::view::{Fields, View};
+use super::view::View;
 use crate::action::Action;
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
 use crate::ui::{self, Cell, Field, Page, Table, Tone};
 
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
-    let view = View::load(&request, CommandLine::new("user list")).await?;
-    let rows = view.items().iter().map(|user| {
-        let name = user.text("name");
-        let mechanisms = user.items("credentials").iter().map(|it| it.text("mechanism"));
+    let view = View::<Vec<ListedUser>>::load(&request, CommandLine::new("user list")).await?;
+    let rows = view.report.iter().map(|user| {
+        let name = &user.name;
+        let mechanisms = user.credentials.iter().map(|it| it.mechanism);
         let delete = link("user-delete", &[("name", name)]);
         let actions = html! {
             .actions {

@@ -1,8 +1,10 @@
 //! The output of a command as the content of a page.
 
+use std::any::type_name;
+use std::sync::Arc;
+
 use maud::{Markup, html};
-use serde_json::Value;
-use synod_client::cli::CommandLine;
+use synod_client::cli::{CommandLine, CommandOutput};
 
 use crate::request::{Params, Request, link};
 use crate::response::Problem;
@@ -11,16 +13,17 @@ use crate::ui::{self, Cell, Tone};
 /// Most warnings that a page shows.
 const WARNINGS: usize = 5;
 
-pub(super) struct View {
-    pub(super) json: Value,
+/// A command and its report, which has the type `T`.
+pub(super) struct View<T> {
+    pub(super) report: Arc<T>,
     line: CommandLine,
     warnings: Vec<String>,
 }
 
-impl View {
+impl<T: Send + Sync + 'static> View<T> {
     /// Runs a command that only reads. If it fails after printing a partial result, as when a
     /// broker is down, the error becomes a warning.
-    pub(super) async fn load(request: &Request, line: CommandLine) -> Result<View, Problem> {
+    pub(super) async fn load(request: &Request, line: CommandLine) -> Result<Self, Problem> {
         let output = match request.execute(&line).await? {
             Ok(output) => output,
             Err(error) if error.output.text.is_empty() => return Err(error.into()),
@@ -29,16 +32,12 @@ impl View {
                 error.output
             }
         };
-        Ok(View { json: output.json(), line, warnings: output.warnings })
+        Ok(Self { report: report_of(&output)?, line, warnings: output.warnings })
     }
 
     /// What a command would do.
-    pub(super) async fn dry_run(request: &Request, line: &CommandLine) -> Result<View, Problem> {
-        View::load(request, line.clone().flag("dry-run")).await
-    }
-
-    pub(super) fn items(&self) -> &[Value] {
-        self.json.as_array().map_or(&[], Vec::as_slice)
+    pub(super) async fn dry_run(request: &Request, line: &CommandLine) -> Result<Self, Problem> {
+        Self::load(request, line.clone().flag("dry-run")).await
     }
 
     pub(super) fn warnings(&self) -> Markup {
@@ -51,6 +50,14 @@ impl View {
     }
 }
 
+/// Fails if the command does not report a `T`, which is a bug of the page.
+pub(super) fn report_of<T: Send + Sync + 'static>(
+    output: &CommandOutput,
+) -> Result<Arc<T>, Problem> {
+    let missing = || Problem::new(500, format!("the command did not report {}", type_name::<T>()));
+    output.report().ok_or_else(missing)
+}
+
 pub(super) fn warnings(warnings: &[String]) -> Markup {
     html! {
         @for warning in warnings.iter().take(WARNINGS) {
@@ -61,45 +68,6 @@ pub(super) fn warnings(warnings: &[String]) -> Markup {
 
 pub(super) fn equivalent(line: &CommandLine) -> Markup {
     html! { .equivalent { span .muted { "In a terminal" } (ui::command(&line.to_string())) } }
-}
-
-/// Reads the fields of an object. A field that is absent or null is empty.
-pub(super) trait Fields {
-    fn text(&self, key: &str) -> &str;
-    fn int(&self, key: &str) -> Option<i64>;
-    fn is(&self, key: &str) -> bool;
-    fn items(&self, key: &str) -> &[Value];
-
-    fn text_cell(&self, key: &str) -> Cell {
-        Cell::text(self.text(key))
-    }
-
-    fn number_cell(&self, key: &str) -> Cell {
-        Cell::number(self.int(key))
-    }
-
-    /// An array of broker ids, separated by commas.
-    fn ids(&self, key: &str) -> String {
-        self.items(key).iter().map(Value::to_string).collect::<Vec<_>>().join(", ")
-    }
-}
-
-impl Fields for Value {
-    fn text(&self, key: &str) -> &str {
-        self[key].as_str().unwrap_or_default()
-    }
-
-    fn int(&self, key: &str) -> Option<i64> {
-        self[key].as_i64()
-    }
-
-    fn is(&self, key: &str) -> bool {
-        self[key] == true
-    }
-
-    fn items(&self, key: &str) -> &[Value] {
-        self[key].as_array().map_or(&[], Vec::as_slice)
-    }
 }
 
 /// Adds each of these form fields that is filled in as the flag of the same name.
@@ -117,6 +85,20 @@ pub(super) fn choice<'a>(
     let value = form.required(name)?;
     let invalid = || Problem::bad_request(format!("'{value}' is not valid for '{name}'"));
     choices.iter().any(|it| it.0 == value).then_some(value).ok_or_else(invalid)
+}
+
+/// Converts a number to the type that tables and statistics display.
+pub(super) fn signed(number: impl TryInto<i64>) -> Option<i64> {
+    number.try_into().ok()
+}
+
+pub(super) fn optional_cell(text: &Option<String>) -> Cell {
+    Cell::text(text.as_deref().unwrap_or_default())
+}
+
+/// Broker ids, separated by commas.
+pub(super) fn ids_cell(ids: &[i32]) -> Cell {
+    Cell::text(ids.iter().map(i32::to_string).collect::<Vec<_>>().join(", "))
 }
 
 pub(super) fn topic_cell(name: &str) -> Cell {

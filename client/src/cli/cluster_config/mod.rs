@@ -9,8 +9,9 @@ use serde::Serialize;
 use synod_wire::security::Escaped;
 
 use super::connect::AdminArgs;
-use super::each_broker::{self, Skipped};
+use super::each_broker;
 use super::output::{Failure, all_well, complain, print, print_table, shown};
+use super::reports::Skipped;
 use super::retention::{Level, Preview};
 use super::units::{parse_setting, plain_setting_value};
 use crate::admin::{Admin, BrokerSetting, ConfigChange, ConfigResource, ConfigSource};

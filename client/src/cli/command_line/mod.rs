@@ -4,6 +4,7 @@ mod catalog;
 mod error;
 
 use std::fmt::{self, Display};
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -13,7 +14,7 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
 use super::embedded;
-use super::output::{Captured, capture};
+use super::output::{Captured, Report, capture};
 use crate::admin::Admin;
 pub use catalog::{CommandHelp, Effect, Parameter};
 pub use error::{CommandError, ErrorKind};
@@ -52,12 +53,19 @@ pub struct CommandOutput {
     pub text: String,
     /// The lines of its standard error.
     pub warnings: Vec<String>,
+    report: Option<Report>,
 }
 
 impl CommandOutput {
     /// The parsed output; null if there is none.
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.text).unwrap_or_default()
+    }
+
+    /// The value that the command printed, if it reports a `T`.
+    #[doc(hidden)]
+    pub fn report<T: Send + Sync + 'static>(&self) -> Option<Arc<T>> {
+        self.report.clone()?.downcast().ok()
     }
 }
 
@@ -137,8 +145,8 @@ impl CommandLine {
 
     async fn run_here(&self, admin: Admin) -> Result<CommandOutput, CommandError> {
         let run = embedded::scope(admin, self.input.clone(), catalog::parse(self)?);
-        let (result, Captured { output, errors }) = capture(timeout(TIME_LIMIT, run)).await;
-        let output = CommandOutput { text: output, warnings: errors };
+        let (result, Captured { output, errors, report }) = capture(timeout(TIME_LIMIT, run)).await;
+        let output = CommandOutput { text: output, warnings: errors, report };
         let error = match result {
             Ok(Ok(())) => return Ok(output),
             Ok(Err(failure)) => CommandError::of_failure(failure),

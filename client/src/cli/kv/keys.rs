@@ -23,6 +23,7 @@ use super::snapshot::{self, SnapshotCommand};
 use super::store::{Store, StoreArgs};
 use crate::cli::cluster::bytes;
 use crate::cli::output::{Failure, escaped_json, print, print_table};
+use crate::cli::reports::{KeyEntry, KeyListing};
 use crate::cli::{embedded, stop};
 
 /// Bytes of standard input that are read for a value: more than any broker takes.
@@ -164,9 +165,9 @@ async fn get(GetArgs { revision, limit, keys_only, keys }: GetArgs) -> Result<()
     if kvs.is_empty() && !keys.prefix {
         return Err(Failure::failed(format!("there is no key {}", keys.key.display())));
     }
-    let versions = Value::from_iter(kvs.iter().map(as_json));
-    let all = json!({"revision": header.revision, "count": count, "keys": versions});
-    keys.store.admin.show(&all, |_| {
+    let entries = kvs.iter().map(entry).collect();
+    let listing = KeyListing { count, keys: entries, revision: header.revision };
+    keys.store.admin.report(listing, |_| {
         kvs.iter().try_for_each(|KeyValue { key, value, .. }| match (keys.prefix, keys_only) {
             (false, _) => print_value(value),
             (true, true) => print(&format!("{}\n", text(key))),
@@ -289,7 +290,7 @@ fn print_value(value: &[u8]) -> Result<(), Failure> {
 fn print_change(version: &KeyValue, is_json: bool) -> Result<(), Failure> {
     let kind = if version.is_deletion() { "delete" } else { "put" };
     if is_json {
-        let mut change = as_json(version);
+        let mut change = json!(entry(version));
         change["type"] = kind.into();
         return print(&escaped_json(&format!("{change}\n")));
     }
@@ -297,21 +298,23 @@ fn print_change(version: &KeyValue, is_json: bool) -> Result<(), Failure> {
     print(&format!("{mod_revision}\t{kind}\t{}\t{}\n", text(key), text(value)))
 }
 
-/// What is no text comes as `key_base64` or `value_base64`.
-fn as_json(version: &KeyValue) -> Value {
-    let mut object = json!({
-        "create_revision": version.create_revision,
-        "mod_revision": version.mod_revision,
-        "version": version.version,
-        "lease": (version.lease != 0).then(|| shown_id(version.lease)),
-    });
-    for (name, bytes) in [("key", &version.key), ("value", &version.value)] {
-        match str::from_utf8(bytes) {
-            Ok(text) => object[name] = text.into(),
-            Err(_) => object[format!("{name}_base64")] = BASE64_STANDARD.encode(bytes).into(),
-        }
+fn entry(version: &KeyValue) -> KeyEntry {
+    let text_or_base64 = |bytes: &[u8]| match str::from_utf8(bytes) {
+        Ok(text) => (Some(text.to_owned()), None),
+        Err(_) => (None, Some(BASE64_STANDARD.encode(bytes))),
+    };
+    let (key, key_base64) = text_or_base64(&version.key);
+    let (value, value_base64) = text_or_base64(&version.value);
+    KeyEntry {
+        create_revision: version.create_revision,
+        key,
+        key_base64,
+        lease: (version.lease != 0).then(|| shown_id(version.lease)),
+        mod_revision: version.mod_revision,
+        value,
+        value_base64,
+        version: version.version,
     }
-    object
 }
 
 fn input() -> Result<Bytes, Failure> {

@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::store::{Store, StoreArgs};
 use crate::cli::output::{Failure, print, print_table};
+use crate::cli::reports::DescribedLease;
 use crate::cli::stop;
 
 /// What `synod lease` does.
@@ -161,10 +162,10 @@ async fn describe(Named { id, store }: Named) -> Result<(), Failure> {
     if left < 0 {
         return Err(Error::LEASE_NOT_FOUND.into());
     }
-    let keys: Vec<_> = keys.iter().map(|key| String::from_utf8_lossy(key)).collect();
+    let keys: Vec<_> = keys.iter().map(|key| String::from_utf8_lossy(key).into_owned()).collect();
     let row = [shown_id(id), ttl.to_string(), left.to_string(), keys.join(" ")];
-    let result = json!({"id": shown_id(id), "ttl": ttl, "left": left, "keys": keys});
-    store.admin.show(&result, |_| print_table(["LEASE", "TTL", "LEFT", "KEYS"], &[row]))
+    let lease = DescribedLease { id: shown_id(id), keys, left, ttl };
+    store.admin.report(lease, |_| print_table(["LEASE", "TTL", "LEFT", "KEYS"], &[row]))
 }
 
 pub(super) fn shown_id(id: i64) -> String {

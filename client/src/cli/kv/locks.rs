@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use serde::Serialize;
 use synod_etcd::messages::{KeyValue, RangeRequest, RangeResponse};
 use synod_etcd::{KeyRange, Rpc};
 
 use super::lease::shown_id;
 use super::store::StoreArgs;
 use crate::cli::output::{Failure, print_table};
+use crate::cli::reports::{Contender, Lock};
 
 /// Keys that are read with one request.
 const PAGE_KEYS: i64 = 1000;
@@ -20,22 +20,6 @@ pub struct LocksArgs {
     prefix: Option<String>,
     #[command(flatten)]
     store: StoreArgs,
-}
-
-#[derive(Serialize)]
-struct Lock {
-    name: String,
-    holder: Contender,
-    /// In the order in which they will get the lock.
-    waiters: Vec<Contender>,
-}
-
-#[derive(Serialize)]
-struct Contender {
-    lease: String,
-    /// The revision that created its key, which is the holder's fencing token.
-    token: i64,
-    value: String,
 }
 
 pub(super) async fn run(args: LocksArgs) -> Result<(), Failure> {
@@ -72,7 +56,7 @@ pub(super) async fn run(args: LocksArgs) -> Result<(), Failure> {
         let Contender { lease, token, value } = holder;
         [name.clone(), lease.clone(), token.to_string(), waiters.len().to_string(), value.clone()]
     };
-    args.store.admin.show(&Vec::from_iter(locks), |locks| {
+    args.store.admin.report(Vec::from_iter(locks), |locks| {
         let heading = ["LOCK", "LEASE", "TOKEN", "WAITERS", "VALUE"];
         print_table(heading, &Vec::from_iter(locks.iter().map(row)))
     })

@@ -13,7 +13,7 @@ use crate::admin::Admin;
 use crate::cli::cluster::bytes;
 use crate::cli::cluster_connections::duration;
 use crate::cli::connect::{AdminArgs, parse_timeout};
-use crate::cli::output::{Failure, complain, print, print_table};
+use crate::cli::output::{Failure, complain, print, print_table, publish};
 use crate::cli::progress::Progress;
 
 /// The pause between two requests for the status.
@@ -55,12 +55,13 @@ pub(super) async fn run(args: StatusArgs) -> Result<(), Failure> {
         true => print("no mirrors; start one with synod mirror create\n"),
         false => all.iter().try_for_each(print_mirror),
     })?;
-    outcome?;
     let is_failing = |it: &&MirrorStatus| {
         !it.problems.is_empty() || is_stopped(it) || it.topics.iter().any(|it| it.source_written)
     };
     let failing = mirrors.iter().find(is_failing);
-    failing.map_or(Ok(()), |it| Err(Failure::failed(format!("mirror {} needs attention", it.name))))
+    let failure = failing.map(|it| Failure::failed(format!("mirror {} needs attention", it.name)));
+    publish(mirrors);
+    outcome.and(failure.map_or(Ok(()), Err))
 }
 
 /// Finds when a mirror has what its source had when the waiting began.

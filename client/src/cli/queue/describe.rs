@@ -1,9 +1,8 @@
 //! `synod queue list` and `describe`
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use futures_util::stream::{self, StreamExt};
-use serde::Serialize;
 use synod_wire::ErrorCode;
 use synod_wire::security::Escaped;
 
@@ -13,6 +12,7 @@ use crate::admin::{Admin, GroupMember, PartitionLag, ShareOffset};
 use crate::cli::group::{DescribeArgs, ListArgs};
 use crate::cli::group_run::unlisted;
 use crate::cli::output::{Failure, all_well, print, print_table, shown};
+use crate::cli::reports::{Queue, QueueCounts, QueueMember, QueuePartition};
 use crate::cli::watch;
 use crate::cluster::TopicPartition;
 use crate::consumer::CommittedOffset;
@@ -20,54 +20,7 @@ use crate::consumer::CommittedOffset;
 /// Queues that `list` examines at once.
 const CONCURRENCY: usize = 32;
 
-/// Records by state. `None`: unknown; Kafka reports only the lag.
-#[derive(Clone, Copy, Default, Serialize)]
-struct Counts {
-    /// All unfinished records.
-    lag: Option<i64>,
-    waiting: Option<i64>,
-    in_flight: Option<i64>,
-    retrying: Option<i64>,
-    /// Dead letters that are not in their topic yet.
-    archiving: Option<i64>,
-    dead: Option<i64>,
-    oldest_seconds: Option<f64>,
-}
-
-#[derive(Serialize)]
-struct Queue {
-    group: String,
-    state: String,
-    coordinator: i32,
-    #[serde(flatten)]
-    counts: Counts,
-    members: Vec<Member>,
-    partitions: Vec<Partition>,
-    /// The configs that the group sets; `None` in a list, and without the permission.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    configs: Option<BTreeMap<String, String>>,
-}
-
-#[derive(Serialize)]
-struct Member {
-    id: String,
-    client_id: String,
-    host: String,
-    partitions: usize,
-}
-
-#[derive(Serialize)]
-struct Partition {
-    topic: String,
-    partition: i32,
-    start_offset: Option<i64>,
-    end_offset: Option<i64>,
-    #[serde(flatten)]
-    counts: Counts,
-    error: Option<String>,
-}
-
-impl Counts {
+impl QueueCounts {
     fn plus(self, other: Self) -> Self {
         let sum =
             |a: Option<i64>, b: Option<i64>| a.into_iter().chain(b).reduce(i64::saturating_add);
@@ -109,7 +62,7 @@ pub(super) async fn list(args: ListArgs) -> Result<(), Failure> {
             Err(other) => return Err(other),
         }
     }
-    args.admin.show(&queues, |queues| {
+    args.admin.report(queues, |queues| {
         let row = |queue: &Queue| {
             let topics = BTreeSet::from_iter(queue.partitions.iter().map(|it| &*it.topic));
             let topics = Vec::from_iter(topics).join(",");
@@ -133,7 +86,7 @@ pub(super) async fn describe(args: DescribeArgs) -> Result<(), Failure> {
     let plain = |queues: &Vec<Queue>| queues.iter().try_for_each(print_queue);
     match args.watch {
         true => watch::run(args.interval, args.admin.json, sample, plain).await,
-        false => args.admin.show(&sample().await?, plain),
+        false => args.admin.report(sample().await?, plain),
     }
 }
 
@@ -150,7 +103,7 @@ async fn examine(admin: &Admin, id: &str) -> Result<Queue, Failure> {
         partition(&at, found, lag)
     });
     let partitions: Vec<_> = partitions.collect();
-    let member = |it: GroupMember| Member {
+    let member = |it: GroupMember| QueueMember {
         partitions: it.assignment.len(),
         id: it.id,
         client_id: it.client_id,
@@ -160,7 +113,10 @@ async fn examine(admin: &Admin, id: &str) -> Result<Queue, Failure> {
         group: group.id,
         state: group.state,
         coordinator: group.coordinator,
-        counts: partitions.iter().map(|it| it.counts).fold(Counts::default(), Counts::plus),
+        counts: partitions
+            .iter()
+            .map(|it| it.counts)
+            .fold(QueueCounts::default(), QueueCounts::plus),
         members: group.members.into_iter().map(member).collect(),
         partitions,
         configs: None,
@@ -171,7 +127,7 @@ fn partition(
     at: &TopicPartition,
     found: Result<ShareOffset, Error>,
     lag: PartitionLag,
-) -> Partition {
+) -> QueuePartition {
     let error = found.as_ref().err().map(Error::to_string).or(lag.error);
     let (start_offset, unfinished, counts) =
         found.map_or((None, None, None), |it| (it.start_offset, it.lag, it.counts));
@@ -184,12 +140,12 @@ fn partition(
         }
         code => format!("cannot write to the dead-letter topic: {}", code.message()),
     });
-    Partition {
+    QueuePartition {
         topic: at.topic.to_string(),
         partition: at.partition,
         start_offset,
         end_offset: lag.end,
-        counts: Counts {
+        counts: QueueCounts {
             lag: unfinished,
             waiting: unfinished.map(|lag| (lag - delivered).max(0)),
             in_flight: counts.map(|it| it.in_flight),
@@ -211,11 +167,11 @@ fn print_queue(queue: &Queue) -> Result<(), Failure> {
     for (name, value) in queue.configs.iter().flatten() {
         print(&format!("  {}={}\n", Escaped(name), Escaped(value)))?;
     }
-    let row = |it: &Partition| {
+    let row = |it: &QueuePartition| {
         it.counts.after([it.topic.clone(), it.partition.to_string(), shown(it.start_offset)])
     };
     print_counts(["TOPIC", "PARTITION", "START"], queue.partitions.iter().map(row).collect())?;
-    for Partition { topic, partition, error, .. } in &queue.partitions {
+    for QueuePartition { topic, partition, error, .. } in &queue.partitions {
         if let Some(error) = error {
             print(&format!("{}-{partition}: {}\n", Escaped(topic), Escaped(error)))?;
         }
@@ -223,7 +179,7 @@ fn print_queue(queue: &Queue) -> Result<(), Failure> {
     if queue.members.is_empty() {
         return Ok(());
     }
-    let row = |it: &Member| {
+    let row = |it: &QueueMember| {
         [it.id.clone(), it.client_id.clone(), it.host.clone(), it.partitions.to_string()]
     };
     let rows: Vec<_> = queue.members.iter().map(row).collect();

@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::Args;
-use serde::Serialize;
 use synod_wire::security::Escaped;
 
 use super::configure::{DEAD_LETTER_TOPIC, own_configs};
@@ -17,6 +16,7 @@ use crate::admin::Admin;
 use crate::cli::connect::AdminArgs;
 use crate::cli::output::{Failure, complain, print};
 use crate::cli::progress::Progress;
+use crate::cli::reports::RedriveCounts;
 use crate::cli::{complete, group_run};
 use crate::cluster::{Isolation, OffsetSpec, TopicPartition};
 use crate::consumer::{
@@ -61,13 +61,6 @@ pub struct RedriveArgs {
     admin: AdminArgs,
 }
 
-#[derive(Default, Serialize)]
-struct Report {
-    moved: u64,
-    /// Dead letters whose record is gone, or of a topic that the queue does not have.
-    skipped: u64,
-}
-
 /// A record's partition and offset.
 type Origin = (TopicPartition, i64);
 
@@ -83,7 +76,7 @@ struct Redrive<'a> {
     /// The records last read from one of them.
     originals: Vec<ConsumerRecord>,
     seen: BTreeSet<Origin>,
-    report: Report,
+    report: RedriveCounts,
     progress: Progress,
 }
 
@@ -120,7 +113,7 @@ pub(super) async fn run(args: RedriveArgs) -> Result<(), Failure> {
         partitions,
         originals: Vec::new(),
         seen: BTreeSet::new(),
-        report: Report::default(),
+        report: RedriveCounts::default(),
         progress: Progress::new("record", None),
     };
     for (source, end) in ends {
@@ -135,11 +128,12 @@ pub(super) async fn run(args: RedriveArgs) -> Result<(), Failure> {
     }
     let Redrive { report, progress, .. } = redrive;
     drop(progress);
-    args.admin.show(&report, |Report { moved, .. }| {
+    let skipped = report.skipped;
+    args.admin.report(report, |RedriveCounts { moved, .. }| {
         let verb = if args.dry_run { "would move" } else { "moved" };
         print(&format!("{verb} {moved} dead letters from {}\n", Escaped(&topic)))
     })?;
-    match report.skipped {
+    match skipped {
         0 => Ok(()),
         count => Err(Failure::failed(format!(
             "skipped {count} dead letters: their records are no longer in the queue's topics"

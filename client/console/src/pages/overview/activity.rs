@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use futures_util::future::join_all;
 use jiff::Timestamp;
 use maud::{Markup, html};
-use serde_json::Value;
+use serde::Deserialize;
 use synod_client::Cluster;
 use synod_client::admin::RegisteredBroker;
 use synod_client::wire::messages::operate_cluster::OperateClusterRequest;
@@ -22,12 +22,49 @@ const SPAN: i64 = 5 * 60_000;
 const STEP: i64 = 900;
 const GAP: i64 = 10_000;
 
-const COUNTERS: [&str; 4] =
-    ["produced_bytes", "fetched_bytes", "produced_records", "fetched_records"];
+/// A broker's response to the `activity` operation. Other versions may omit fields.
+#[derive(Clone, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Activity {
+    produced_bytes: u64,
+    fetched_bytes: u64,
+    produced_records: u64,
+    fetched_records: u64,
+    /// The upper bound of each bucket in nanoseconds, and its count.
+    produce_latency: Vec<(u64, u64)>,
+    pub(super) connections: Option<i64>,
+    pub(super) replicas: Option<i64>,
+    pub(super) leaders: Option<i64>,
+    pub(super) stored_bytes: Option<i64>,
+    pub(super) disk_bytes: Option<i64>,
+    pub(super) disk_free_bytes: Option<i64>,
+    pub(super) events: Vec<Event>,
+}
+
+impl Activity {
+    fn counters(&self) -> [u64; 4] {
+        [self.produced_bytes, self.fetched_bytes, self.produced_records, self.fetched_records]
+    }
+}
+
+/// An entry of a broker's timeline.
+#[derive(Clone, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Event {
+    pub(super) id: String,
+    pub(super) time_ms: i64,
+    pub(super) kind: String,
+    pub(super) title: String,
+    pub(super) cause: String,
+    pub(super) pause_ms: Option<i64>,
+    pub(super) pause_is_minimum: bool,
+    pub(super) partition_count: i64,
+    pub(super) names: Vec<String>,
+}
 
 /// The report of each broker that responded. Older versions have none.
 #[derive(Clone, Default)]
-pub(super) struct Activities(pub(super) BTreeMap<i32, Value>);
+pub(super) struct Activities(pub(super) BTreeMap<i32, Activity>);
 
 impl Activities {
     pub(super) async fn request(cluster: &Cluster, brokers: &[RegisteredBroker]) -> Self {
@@ -39,13 +76,9 @@ impl Activities {
         });
         Self(join_all(reports).await.into_iter().flatten().collect())
     }
-
-    pub(super) fn number(&self, broker: i32, name: &str) -> Option<i64> {
-        self.0.get(&broker)?[name].as_i64()
-    }
 }
 
-/// The rates of [`COUNTERS`], then the median and the 99th percentile of the produce latency.
+/// The rates of the counters, then the median and the 99th percentile of the produce latency.
 type Sample = [f64; 6];
 
 #[derive(Default)]
@@ -95,15 +128,11 @@ fn sample(before: &Activities, after: &Activities, seconds: f64) -> Sample {
     for (broker, new) in &after.0 {
         let Some(old) = before.0.get(broker) else { continue };
         // The counters of a broker that has restarted begin again at zero.
-        let growth = |old: &Value, new: &Value| {
-            new.as_u64().zip(old.as_u64()).map_or(0, |(new, old)| new.saturating_sub(old))
-        };
-        for (rate, name) in sample.iter_mut().zip(COUNTERS) {
-            *rate += growth(&old[name], &new[name]) as f64 / seconds;
+        for ((rate, new), old) in sample.iter_mut().zip(new.counters()).zip(old.counters()) {
+            *rate += new.saturating_sub(old) as f64 / seconds;
         }
-        for (index, bucket) in new["produce_latency"].as_array().into_iter().flatten().enumerate() {
-            let count = growth(&old["produce_latency"][index][1], &bucket[1]);
-            *latencies.entry(bucket[0].as_u64().unwrap_or(0)).or_default() += count;
+        for (&(bound, new), &(_, old)) in new.produce_latency.iter().zip(&old.produce_latency) {
+            *latencies.entry(bound).or_default() += new.saturating_sub(old);
         }
     }
     (sample[4], sample[5]) = (quantile(&latencies, 0.5), quantile(&latencies, 0.99));
@@ -140,12 +169,11 @@ fn milliseconds(value: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
-    fn report(bytes: u64, slow_requests: u64) -> Value {
-        json!({"produced_bytes": bytes, "produce_latency": [[1_000_000, 7], [3_000_000, slow_requests]]})
+    fn report(bytes: u64, slow_requests: u64) -> Activity {
+        let produce_latency = vec![(1_000_000, 7), (3_000_000, slow_requests)];
+        Activity { produced_bytes: bytes, produce_latency, ..Activity::default() }
     }
 
     #[test]

@@ -7,13 +7,14 @@ use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 
 use maud::{Markup, html};
-use serde_json::Value;
 use synod_client::admin::Admin;
-use synod_client::cli::CommandLine;
+use synod_client::cli::reports::Health;
+use synod_client::cli::{CommandLine, CommandOutput};
 use synod_client::{ClientConfig, Cluster};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
+use crate::pages::view::report_of;
 use crate::request::Request;
 use crate::ui::{self, Tone, format};
 
@@ -64,7 +65,6 @@ impl Check {
 
     /// Uses connections of its own, on which its large responses delay no page.
     async fn repeat(self: Rc<Self>, config: ClientConfig) {
-        let failed = |reason: String| banner(Tone::Bad, "Health is unknown.", &reason, &[]);
         let admin = match Cluster::connect(config).await {
             Ok(cluster) => Admin::new(cluster),
             Err(error) => return drop(self.banner.send_replace(Some(failed(error.to_string())))),
@@ -81,34 +81,38 @@ impl Check {
                 }
             };
             self.banner.send_replace(Some(match result {
-                Ok(output) => verdict(&output.json()),
+                Ok(output) => verdict(&output),
                 Err(error) if error.output.text.is_empty() => failed(error.message),
-                Err(error) => verdict(&error.output.json()),
+                Err(error) => verdict(&error.output),
             }));
             sleep((4 * started.elapsed()).clamp(INTERVAL, IDLE)).await;
         }
     }
 }
 
-fn verdict(health: &Value) -> Markup {
-    let sentences = |name: &str| {
-        let all = health[name].as_array().into_iter().flatten();
-        all.filter_map(Value::as_str).collect::<Vec<_>>()
+fn verdict(output: &CommandOutput) -> Markup {
+    let health = match report_of::<Health>(output) {
+        Ok(health) => health,
+        Err(problem) => return failed(problem.message),
     };
-    let count = |name: &str, noun| format::counted(health[name].as_i64().unwrap_or(0), noun);
-    let (problems, warnings) = (sentences("problems"), sentences("warnings"));
+    let count = |count: usize, noun| format::counted(count as i64, noun);
+    let Health { problems, warnings, .. } = &*health;
     match problems.split_first() {
-        Some((first, rest)) => banner(Tone::Bad, "Unhealthy:", first, &[rest, &warnings].concat()),
+        Some((first, rest)) => banner(Tone::Bad, "Unhealthy:", first, &[rest, warnings].concat()),
         None => {
             let (brokers, partitions) =
-                (count("brokers", "broker"), count("partitions", "partition"));
+                (count(health.brokers, "broker"), count(health.partitions, "partition"));
             let tone = if warnings.is_empty() { Tone::Good } else { Tone::Warning };
-            banner(tone, "Healthy:", &format!("{brokers} and {partitions}, all in sync"), &warnings)
+            banner(tone, "Healthy:", &format!("{brokers} and {partitions}, all in sync"), warnings)
         }
     }
 }
 
-fn banner(tone: Tone, state: &str, sentence: &str, details: &[&str]) -> Markup {
+fn failed(reason: String) -> Markup {
+    banner(Tone::Bad, "Health is unknown.", &reason, &[])
+}
+
+fn banner(tone: Tone, state: &str, sentence: &str, details: &[String]) -> Markup {
     let content = html! {
         p .health { strong { (state) } " " (sentence) }
         @if !details.is_empty() { ul { @for detail in details { li .sentence { (detail) } } } }

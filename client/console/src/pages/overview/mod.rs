@@ -13,7 +13,7 @@ use maud::{Markup, html};
 use synod_client::admin::RegisteredBroker;
 use synod_client::cluster::Metadata;
 
-use self::activity::{Activities, History};
+use self::activity::{Activities, Activity, History};
 use self::grid::Grid;
 use crate::request::Request;
 use crate::response::{Problem, Response};
@@ -74,15 +74,16 @@ fn broker_table(
     metadata: &Metadata,
     activities: &Activities,
 ) -> Markup {
+    let unknown = Activity::default();
     let row = |broker: &RegisteredBroker| {
-        let number = |name| activities.number(broker.id, name);
+        let activity = activities.0.get(&broker.id).unwrap_or(&unknown);
         let state = html! {
             @if broker.lost { (ui::badge(Tone::Bad, "down")) } @else {
                 (ui::badge(Tone::Good, "up"))
                 @if metadata.controller() == Some(broker.id) { " " (ui::badge(Tone::Neutral, "controller")) }
             }
         };
-        let disk = match number("disk_bytes").zip(number("disk_free_bytes")) {
+        let disk = match activity.disk_bytes.zip(activity.disk_free_bytes) {
             Some((total, free)) => Cell::markup(html! {
                 (ui::meter((total - free) as f64, total as f64)) " " (format::bytes(free)) " free"
             })
@@ -94,10 +95,10 @@ fn broker_table(
             Cell::markup(state).sorted_by(broker.lost.into()),
             Cell::text(&broker.kafka),
             Cell::text(broker.rack.clone().unwrap_or_default()),
-            Cell::number(number("leaders")),
-            Cell::number(number("replicas")),
-            Cell::number(number("connections")),
-            Cell::bytes(number("stored_bytes")),
+            Cell::number(activity.leaders),
+            Cell::number(activity.replicas),
+            Cell::number(activity.connections),
+            Cell::bytes(activity.stored_bytes),
             disk,
         ]
     };

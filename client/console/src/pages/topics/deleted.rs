@@ -1,22 +1,24 @@
 //! Deleted topics: listing, restoring and purging them.
 
 use maud::html;
-use serde_json::Value;
+use synod_client::admin::DeletedTopic;
 use synod_client::cli::CommandLine;
 
 use super::topic_link;
 use crate::action::Action;
-use crate::pages::view::{self, Fields, View, duration_cell, with_options};
+use crate::pages::view::{self, View, duration_cell, signed, with_options};
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
 use crate::ui::{self, Cell, Page, Table, Tone};
 
 pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
-    let view = View::load(&request, CommandLine::new("topic list").flag("deleted")).await?;
+    let view =
+        View::<Vec<DeletedTopic>>::load(&request, CommandLine::new("topic list").flag("deleted"))
+            .await?;
     let advice = html! { p { "A deleted topic can be restored from here until it is purged." } };
     let columns = ["Name", "Id", "#Partitions", "#Size", "#Deleted", "#Expires in", ""];
     let table = Table::new(&request, &columns).empty(ui::empty("No deleted topics", advice));
-    let rows = view.items().iter().map(|it| row(&request, it)).collect();
+    let rows = view.report.iter().map(|it| row(&request, it)).collect();
     let body = html! {
         (table.filter("Filter deleted topics"))
         (ui::live("deleted-topics", table.rows(rows)))
@@ -25,18 +27,18 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     Ok(Page::new("topics", "Deleted topics", body).parent("Topics", "topics").live(5).into())
 }
 
-fn row(request: &Request, topic: &Value) -> Vec<Cell> {
-    let mut params = vec![("name", topic.text("name")), ("id", topic.text("id"))];
+fn row(request: &Request, topic: &DeletedTopic) -> Vec<Cell> {
+    let mut params = vec![("name", topic.name.as_str()), ("id", &topic.id)];
     let purge = ui::button(request, link("topic-purge", &params), "Purge", Tone::Bad);
-    params.extend(topic.is("name_taken").then_some(("replace", "true")));
+    params.extend(topic.name_taken.then_some(("replace", "true")));
     let restore = ui::button(request, link("topic-undelete", &params), "Restore", Tone::Good);
     vec![
-        topic.text_cell("name"),
-        topic.text_cell("id"),
-        topic.number_cell("partitions"),
-        Cell::bytes(topic.int("size")),
-        Cell::formatted(topic.int("deleted_ms"), ui::format::time),
-        duration_cell(topic.int("expires_ms").map(|at| at.saturating_sub(view::now_ms()).max(0))),
+        Cell::text(&topic.name),
+        Cell::text(&topic.id),
+        Cell::number(signed(topic.partitions)),
+        Cell::bytes(topic.size.and_then(signed)),
+        Cell::formatted(Some(topic.deleted_ms), ui::format::time),
+        duration_cell(Some(topic.expires_ms.saturating_sub(view::now_ms()).max(0))),
         Cell::markup(html! { .actions { (restore) (purge) } }),
     ]
 }

@@ -1,12 +1,13 @@
 //! The list of topics, and creating and deleting one.
 
 use maud::{Markup, html};
-use serde_json::Value;
 use synod_client::cli::CommandLine;
+use synod_client::cli::reports::ListedTopic;
 use synod_client::cluster::Metadata;
 
 use super::{health, lines, topic_link};
 use crate::action::Action;
+use crate::pages::view::{report_of, signed};
 use crate::request::Request;
 use crate::response::{Problem, Response};
 use crate::ui::{self, Cell, Field, Page, Table};
@@ -16,10 +17,9 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     let command = CommandLine::new("topic list");
     let command = if has_internal { command.flag("internal") } else { command };
     let cluster = request.cluster().await?;
-    let topics = request.run(&command).await?.json();
+    let topics = report_of::<Vec<ListedTopic>>(&request.run(&command).await?)?;
     // The command has just refreshed it.
     let metadata = cluster.metadata();
-    let topics = topics.as_array().map_or(&[][..], Vec::as_slice);
     let advice = html! {
         p { "Create one with the button above, or produce a first record:" }
         (ui::command("echo hello | synod produce greetings"))
@@ -39,15 +39,15 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     Ok(Page::new("topics", "Topics", body).tools(tools).live(5).into())
 }
 
-fn row(topic: &Value, metadata: &Metadata) -> Vec<Cell> {
-    let name = topic["name"].as_str().unwrap_or_default();
+fn row(topic: &ListedTopic, metadata: &Metadata) -> Vec<Cell> {
+    let name = &topic.name;
     let status = metadata.topic(name).map(|topic| health(&topic.partitions));
     vec![
         Cell::link(name, topic_link("topic", name)),
         status.map_or(Cell::text(""), |(tone, label)| Cell::badge(tone, label)),
-        Cell::number(topic["partitions"].as_i64()),
-        Cell::number(topic["replicas"].as_i64()),
-        Cell::bytes(topic["size"].as_i64()),
+        Cell::number(signed(topic.partitions)),
+        Cell::number(signed(topic.replicas)),
+        Cell::bytes(topic.size.and_then(signed)),
     ]
 }
 
