@@ -161,29 +161,32 @@ fn unsafe_lives_in_one_file() {
 #[test]
 fn packages_depend_downwards_only() {
     let mut violations = Vec::new();
+    let brokers = &["synod-broker", "synod-log", "synod-node", "synod-paxos", "synod-server"];
     for (package, forbidden) in [
         ("broker/paxos", &["*"][..]),
         (
             "broker/node",
-            &["synod-broker", "synod-client", "synod-server", "tokio*", "futures*", "getrandom"],
+            &["synod-broker", "synod-cli*", "synod-server", "tokio*", "futures*", "getrandom"],
         ),
-        ("broker/mirror", &["synod-broker", "synod-client", "synod-server", "tokio*", "getrandom"]),
-        ("broker/server", &["synod-broker", "synod-benches", "synod-client"]),
+        ("broker/mirror", &["synod-broker", "synod-cli*", "synod-server", "tokio*", "getrandom"]),
+        ("broker/server", &["synod-broker", "synod-benches", "synod-cli*"]),
         ("broker", &["synod-simulator"]),
-        ("broker/simulator", &["synod-broker", "synod-client", "tokio*", "getrandom"]),
+        ("broker/simulator", &["synod-broker", "synod-cli*", "tokio*", "getrandom"]),
         ("log/batch", &["synod-*", "tokio", "tokio-util"]),
         (
             "log",
-            &["synod-broker", "synod-client", "synod-paxos", "synod-wire", "tokio", "tokio-util"],
+            &["synod-broker", "synod-cli*", "synod-paxos", "synod-wire", "tokio", "tokio-util"],
         ),
         (
             "client/wire",
-            &["synod-broker", "synod-client", "synod-log", "synod-paxos", "tokio", "tokio-util"],
+            &["synod-broker", "synod-cli*", "synod-log", "synod-paxos", "tokio", "tokio-util"],
         ),
-        ("client/security", &["synod-broker", "synod-client", "synod-log", "synod-node", "tokio*"]),
+        ("client/security", &["synod-broker", "synod-cli*", "synod-log", "synod-node", "tokio*"]),
         ("client/schemas", &["synod-*", "tokio*", "hyper*"]),
         ("client/etcd", &["synod-*", "tokio*", "hyper*"]),
-        ("client", &["synod-broker", "synod-log", "synod-node", "synod-paxos", "synod-server"]),
+        ("client", brokers),
+        ("client/core", brokers),
+        ("client/cli", brokers),
         ("client/console", &["synod-broker", "synod-log", "synod-node", "synod-server"]),
         ("benches", &["synod-paxos"]),
     ] {
@@ -448,7 +451,7 @@ fn every_public_type_of_the_client_has_an_example() {
     let mut violations = Vec::new();
     let mut count = 0;
     for File { path, text } in rust_files() {
-        if !path.starts_with("client/src/") || path.starts_with("client/src/cli/") {
+        if !path.starts_with("client/core/src/") {
             continue;
         }
         let mut has_example = false;

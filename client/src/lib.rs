@@ -25,35 +25,11 @@
 //! The whole API is cancellation-safe: dropping a future leaves the client in a consistent state.
 //! Broker responses are untrusted, and their sizes are checked before memory is allocated.
 
-#![deny(missing_docs)]
-// Requests are built so that they stay valid when the codec's messages gain fields.
-#![allow(clippy::needless_update)]
-
-mod backoff;
-mod config;
-mod connection;
-mod coordinator;
-mod error;
-
-pub mod admin;
 #[cfg(feature = "cli")]
-pub mod cli;
-pub mod cluster;
-pub mod consumer;
-#[cfg(unix)]
-#[doc(hidden)]
-pub mod hangup;
-pub mod history;
-pub mod producer;
-pub mod security;
-
-pub use cluster::Cluster;
-pub use config::ClientConfig;
-pub use connection::{Connection, Pending};
-pub use error::{Error, Remedy};
-pub use synod_security::encoding::text_of_file;
-pub use synod_wire as wire;
-pub use synod_wire::batch::Compression;
+#[doc(inline)]
+pub use synod_cli as cli;
+#[doc(inline)]
+pub use synod_client_core::*;
 
 /// The README's examples compile.
 #[cfg(doctest)]

@@ -1,0 +1,137 @@
+//! Connecting a command to its cluster.
+
+use std::time::Duration;
+
+use clap::Args;
+use serde::Serialize;
+use synod_client_core::ClientConfig;
+use synod_client_core::admin::Admin;
+
+use super::Access;
+use crate::terminal::output::{Failure, print_json, publish};
+
+/// Who is asked first if nobody is named.
+pub(crate) const BROKERS: &str = "127.0.0.1:9092";
+
+/// The variable with a client id other than the usual one.
+pub(crate) const CLIENT_ID: &str = "SYNOD_CLIENT_ID";
+
+/// Options of every command that looks at the cluster or changes it.
+#[derive(Debug, Clone, Args)]
+pub struct AdminArgs {
+    /// Print JSON
+    #[arg(short = 'J', long)]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) access: Access,
+    #[command(flatten)]
+    pub(crate) connect: Connect,
+    /// Set when several commands of one process share their connections.
+    #[arg(skip)]
+    pub(crate) connected: Option<Admin>,
+}
+
+impl AdminArgs {
+    /// Finds the cluster.
+    pub(crate) async fn admin(&self) -> Result<Admin, Failure> {
+        let admin = match self.connected.clone().or_else(crate::terminal::embedded::admin) {
+            Some(admin) => admin,
+            None => Admin::new(self.access.cluster(&self.connect).await?),
+        };
+        // The previous command may have changed something over another connection.
+        admin.cluster().prefer_controller();
+        Ok(admin)
+    }
+
+    /// Prints a result: as JSON if that is asked for, else as `plain` does.
+    pub(crate) fn show<T: Serialize>(
+        &self,
+        result: &T,
+        plain: impl FnOnce(&T) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        if self.json { print_json(result) } else { plain(result) }
+    }
+
+    /// Prints a result like [`Self::show`], and passes it to the program that embeds the command.
+    pub(crate) fn report<T: Serialize + Send + Sync + 'static>(
+        &self,
+        report: T,
+        plain: impl FnOnce(&T) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        self.show(&report, plain)?;
+        publish(report);
+        Ok(())
+    }
+}
+
+/// Options for reaching the cluster; every command has them.
+#[derive(Debug, Clone, Args)]
+pub struct Connect {
+    /// Comma-separated bootstrap brokers
+    #[arg(
+        short = 'b',
+        long = "brokers",
+        visible_alias = "bootstrap-server",
+        value_name = "HOST:PORT",
+        env = "SYNOD_BROKERS",
+        default_value = BROKERS,
+        value_delimiter = ',',
+        help_heading = "Connection"
+    )]
+    pub brokers: Vec<String>,
+
+    /// Timeout for connections and requests, in seconds
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        default_value = "10",
+        value_parser = parse_timeout,
+        help_heading = "Connection"
+    )]
+    pub timeout: Duration,
+}
+
+pub(crate) fn parse_timeout(text: &str) -> Result<Duration, String> {
+    match text.parse::<f64>() {
+        Ok(seconds) if (0.001..=86_400.0).contains(&seconds) => {
+            Ok(Duration::from_secs_f64(seconds))
+        }
+        _ => Err("expected a number of seconds from 0.001 to 86400".into()),
+    }
+}
+
+impl Connect {
+    /// Settings of a client that reaches an open cluster; see [`Access::client_config`].
+    pub fn client_config(&self) -> ClientConfig {
+        let brokers = self.brokers.iter().map(|address| address.trim()).map(with_port);
+        ClientConfig::new(brokers)
+            .client_id(std::env::var(CLIENT_ID).unwrap_or_else(|_| "synod-cli".into()))
+            .connect_timeout(self.timeout)
+            .request_timeout(self.timeout)
+            .operation_timeout(self.timeout)
+    }
+}
+
+/// A bare host gets the usual port.
+pub(crate) fn with_port(address: &str) -> String {
+    let bare_ipv6 = address.starts_with('[') && address.ends_with(']');
+    if !address.is_empty() && (bare_ipv6 || !address.contains(':')) {
+        format!("{address}:9092")
+    } else {
+        address.to_owned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_port_defaults_to_9092() {
+        assert_eq!(with_port("kafka"), "kafka:9092");
+        assert_eq!(with_port("kafka:1"), "kafka:1");
+        assert_eq!(with_port("[::1]"), "[::1]:9092");
+        assert_eq!(with_port("[::1]:1"), "[::1]:1");
+        assert_eq!(with_port(""), "");
+    }
+}

@@ -1,0 +1,214 @@
+//! GET requests to a broker's HTTP port or a schema registry.
+
+use std::error::Error;
+use std::io;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use http_body_util::{BodyExt, Limited};
+use hyper::{Request, header};
+use hyper_util::rt::TokioIo;
+use synod_client_core::security::{Tls, tls_errors};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use crate::arguments::time;
+
+/// Most bytes of an answer that are read.
+const MAX_ANSWER_SIZE: usize = 64 << 10;
+
+/// An answer to a GET.
+#[derive(Debug)]
+pub(crate) struct Page {
+    pub(crate) status: u16,
+    pub(crate) body: String,
+    /// By how many milliseconds the other clock is ahead of ours, at least and at most: the `Date`
+    /// of an answer counts whole seconds, and the answer was in transit for some time.
+    pub(crate) skew_ms: Option<(i64, i64)>,
+}
+
+/// How the HTTP ports are asked. Nobody tells whether they speak TLS, so both ways are tried.
+pub(crate) struct Http {
+    /// Set if TLS is expected.
+    pub(crate) tls: Option<Tls>,
+    pub(crate) token: Option<String>,
+    pub(crate) within: Duration,
+}
+
+impl Http {
+    /// Asks for a path, with the connection closed afterwards.
+    ///
+    /// # Errors
+    /// Why there is no answer, for people.
+    pub(crate) async fn get(&self, address: &str, path: &str) -> Result<Page, String> {
+        self.download(address, path, MAX_ANSWER_SIZE).await
+    }
+
+    /// As [`Http::get`]. A body of more than `limit` bytes is returned as an empty one.
+    pub(crate) async fn download(
+        &self,
+        address: &str,
+        path: &str,
+        limit: usize,
+    ) -> Result<Page, String> {
+        let late = |_| format!("no response within {} ms", self.within.as_millis());
+        let page =
+            timeout(self.within, self.either_way(address, path, limit)).await.map_err(late)?;
+        page.map_err(Failure::reason)
+    }
+
+    async fn either_way(&self, address: &str, path: &str, limit: usize) -> Result<Page, Failure> {
+        let fetch = async |tls: Option<&Tls>, token| fetch(address, path, tls, token, limit).await;
+        let token = self.token.as_ref().map(|token| format!("Bearer {token}"));
+        let token = token.as_deref();
+        if let Some(tls) = &self.tls {
+            return match fetch(Some(tls), token).await {
+                // Where TLS is expected, the token never goes without it.
+                Err(failure) => fetch(None, None).await.or(Err(failure)),
+                page => page,
+            };
+        }
+        match fetch(None, None).await {
+            // A TLS port responds to plain text with an alert.
+            Err(Failure::Malformed) => {
+                let tls = Tls::with_system_authorities().map_err(Failure::other)?;
+                fetch(Some(&tls), token).await
+            }
+            Ok(page) if page.status == 401 => fetch(None, token).await,
+            plain => plain,
+        }
+    }
+}
+
+/// Why a request got no page.
+pub(crate) enum Failure {
+    /// The response is not HTTP.
+    Malformed,
+    /// The connection was closed before a whole response had arrived.
+    Closed,
+    Other(String),
+}
+
+impl Failure {
+    pub(crate) fn reason(self) -> String {
+        match self {
+            Failure::Malformed | Failure::Closed => "the response is not HTTP".into(),
+            Failure::Other(reason) => reason,
+        }
+    }
+
+    fn other(error: impl ToString) -> Failure {
+        Failure::Other(error.to_string())
+    }
+}
+
+/// Sends one request. A body of more than `limit` bytes is returned as an empty one.
+pub(crate) async fn fetch(
+    address: &str,
+    path: &str,
+    tls: Option<&Tls>,
+    authorization: Option<&str>,
+    limit: usize,
+) -> Result<Page, Failure> {
+    let mut request = Request::get(path).header(header::HOST, address);
+    if let Some(authorization) = authorization {
+        request = request.header(header::AUTHORIZATION, authorization);
+    }
+    let request = request.header(header::CONNECTION, "close").body(String::new());
+    let request = request.map_err(Failure::other)?;
+    let explained = |error: &io::Error| match tls {
+        Some(tls) => Failure::other(tls_errors::handshake(address, tls, error)),
+        None => Failure::other(error),
+    };
+    let stream = TcpStream::connect(address).await.map_err(Failure::other)?;
+    let page = match tls {
+        None => exchange(stream, request, limit).await,
+        Some(tls) => {
+            let stream = tls.connect(address, stream).await.map_err(|it| explained(&it))?;
+            exchange(stream, request, limit).await
+        }
+    };
+    page.map_err(|error| match error.source().and_then(|it| it.downcast_ref()) {
+        Some(cause) => explained(cause),
+        None if error.is_parse() => Failure::Malformed,
+        None => Failure::Closed,
+    })
+}
+
+async fn exchange(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    request: Request<String>,
+    limit: usize,
+) -> hyper::Result<Page> {
+    let before = now_ms();
+    let (mut sender, connection) =
+        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+    let response = sender.send_request(request);
+    let page = async move {
+        let (head, body) = response.await?.into_parts();
+        let body = Limited::new(body, limit).collect().await;
+        let body = body.map(|it| it.to_bytes()).unwrap_or_default();
+        let date = head.headers.get(header::DATE).and_then(|it| it.to_str().ok());
+        Ok(Page {
+            status: head.status.as_u16(),
+            body: String::from_utf8_lossy(&body).into_owned(),
+            skew_ms: date.and_then(|date| skew_ms(date, before, now_ms())),
+        })
+    };
+    // The connection passes its errors on to the response.
+    let connection = async {
+        let _ = connection.await;
+        std::future::pending().await
+    };
+    tokio::select! {
+        page = page => page,
+        never = connection => never,
+    }
+}
+
+/// At some moment between `before` and `after` the other clock showed `date` to `date` + 1 s.
+fn skew_ms(date: &str, before: i64, after: i64) -> Option<(i64, i64)> {
+    time::parse_http(date).map(|date| (date - after, date + 1000 - before))
+}
+
+fn now_ms() -> i64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+
+    async fn page_of(response: &[u8]) -> hyper::Result<Page> {
+        let (client, mut server) = tokio::io::duplex(4096);
+        let respond = async move {
+            assert!(server.read(&mut [0; 4096]).await.unwrap() > 0);
+            server.write_all(response).await.unwrap();
+        };
+        tokio::join!(exchange(client, Request::default(), MAX_ANSWER_SIZE), respond).0
+    }
+
+    #[tokio::test]
+    async fn a_response_gives_its_status_and_the_clock_skew() {
+        const DATE: &str = "Sun, 09 Sep 2001 01:46:40 GMT";
+        let text = format!("HTTP/1.1 503 Service Unavailable\r\nDate: {DATE}\r\n\r\nwhy");
+        let page = page_of(text.as_bytes()).await.unwrap();
+        assert_eq!((page.status, page.body.as_str()), (503, "why"));
+        assert!(page.skew_ms.is_some());
+        assert_eq!(skew_ms(DATE, 1_000_000_000_400, 1_000_000_000_500), Some((-500, 600)));
+        let page = page_of(b"HTTP/1.1 200 OK\r\ndate: never\r\n\r\n").await.unwrap();
+        assert_eq!(page.skew_ms, None);
+    }
+
+    #[tokio::test]
+    async fn other_protocols_are_errors_and_a_tls_alert_is_a_parse_error() {
+        for bad in ["", "\r\n\r\n", "SSH-2.0\r\n\r\n", "HTTP/1.1 \r\n\r\n", "HTTP/1.1 2é0 \r\n\r\n"]
+        {
+            assert!(page_of(bad.as_bytes()).await.is_err(), "{bad:?}");
+        }
+        assert!(page_of(&[21, 3, 3, 0, 2, 2, 50]).await.unwrap_err().is_parse());
+    }
+}

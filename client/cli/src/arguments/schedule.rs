@@ -1,0 +1,122 @@
+//! Scheduled delivery in `synod produce` and `synod topic describe`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use clap::Args;
+use jiff::Timestamp;
+use synod_client_core::Cluster;
+use synod_client_core::admin::{Admin, ConfigEntry, ConfigResource, ScheduleStatus};
+use synod_client_core::cluster::Topic;
+use synod_client_core::producer::partition_for_key;
+use synod_wire::schedule::{DELAY, DELIVER_AT, SCHEDULE_ID, TARGET, parse_delay, parse_time};
+
+use super::time;
+use crate::terminal::output::{Failure, complain, print, print_table, shown};
+
+/// The options of `produce` for a topic with `schedule.target`.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Scheduled delivery")]
+pub struct ScheduleArgs {
+    /// Deliver the records to the topic's schedule.target after this time, such as 30s or 1h30m
+    #[arg(long, value_name = "DURATION", value_parser = delay, conflicts_with = "at")]
+    pub delay: Option<String>,
+    /// Deliver them at this time, such as 2030-01-31T12:00:00+01:00 (UTC without a zone)
+    #[arg(long, value_name = "TIME", value_parser = at)]
+    pub at: Option<i64>,
+    /// Replace the pending record with this id. Use the same key, or no key, each time
+    #[arg(long, value_name = "ID", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub schedule_id: Option<String>,
+    /// Cancel the pending record with the --schedule-id, and read no input
+    #[arg(long, requires = "schedule_id", conflicts_with_all = ["delay", "at", "file"])]
+    pub cancel: bool,
+}
+
+fn delay(text: &str) -> Result<String, &'static str> {
+    let expected = "expected a duration such as 30s or 1h30m (units: ms, s, m, h, d, w)";
+    parse_delay(text).map(|_| text.to_owned()).ok_or(expected)
+}
+
+fn at(text: &str) -> Result<i64, String> {
+    // Thirteen digits are Unix milliseconds, as in the header.
+    parse_time(text).filter(|_| text.len() >= 13).map_or_else(|| time::parse(text), Ok)
+}
+
+impl ScheduleArgs {
+    pub(crate) fn headers(&self) -> impl Iterator<Item = (String, Option<Bytes>)> + use<> {
+        let headers = [
+            (DELAY, self.delay.clone()),
+            (DELIVER_AT, self.at.map(|at| at.to_string())),
+            (SCHEDULE_ID, self.schedule_id.clone()),
+        ];
+        headers.into_iter().filter_map(|(name, value)| Some((name.into(), Some(value?.into()))))
+    }
+
+    /// Fails if the options would have no effect, because consumers would get the records at once.
+    /// Returns the partition for records without a key, if they have an id.
+    pub(crate) async fn prepare(
+        &self,
+        cluster: &Cluster,
+        topic: &str,
+    ) -> Result<Option<i32>, Failure> {
+        if self.headers().next().is_none() {
+            return Ok(None);
+        }
+        let count = super::topic_names::find(cluster, topic).await?.partitions.len();
+        let resource = ConfigResource::Topic(topic.to_owned());
+        // A producer may lack the permission to describe configs.
+        let configs = Admin::new(cluster.clone()).describe_config(&resource).await;
+        if configs.is_ok_and(|configs| !is_scheduled(&configs)) {
+            return Err(Failure::failed(format!(
+                "topic {topic} does not schedule records; run `synod topic alter {topic} --set \
+                 {TARGET}=TOPIC`"
+            )));
+        }
+        let partition = |id: &String| partition_for_key(id.as_bytes(), count.max(1) as u32);
+        Ok(self.schedule_id.as_ref().map(|id| partition(id).cast_signed()))
+    }
+}
+
+pub(crate) fn is_scheduled(configs: &[ConfigEntry]) -> bool {
+    configs.iter().any(|it| it.name == TARGET && it.value.as_ref().is_some_and(|it| !it.is_empty()))
+}
+
+/// What the leaders of a topic's partitions report, by partition.
+pub(crate) async fn statuses(admin: &Admin, topic: &Topic) -> BTreeMap<i32, ScheduleStatus> {
+    let mut found = BTreeMap::new();
+    for leader in topic.partitions.iter().filter_map(|it| it.leader).collect::<BTreeSet<_>>() {
+        let reported = admin.schedules(leader).await.unwrap_or_default().into_iter();
+        let own = reported.filter(|(place, _)| place.topic == topic.name);
+        found.extend(own.map(|(place, status)| (place.partition, status)));
+    }
+    found
+}
+
+pub(crate) fn print_statuses(statuses: &[(i32, &ScheduleStatus)]) -> Result<(), Failure> {
+    if statuses.is_empty() {
+        return Ok(());
+    }
+    let due = |ms| match Timestamp::from_millisecond(ms) {
+        Ok(time) if time > Timestamp::now() => format!("{time:.0}"),
+        Ok(_) => "now".to_owned(),
+        Err(_) => format!("@{ms}"),
+    };
+    let row = |(partition, status): &(i32, &ScheduleStatus)| {
+        let late = format!("{:.1} s", status.late_ms as f64 / 1000.0);
+        [
+            partition.to_string(),
+            status.pending.to_string(),
+            shown(status.next_due_ms.map(due)),
+            late,
+        ]
+    };
+    print("\n")?;
+    let rows: Vec<_> = statuses.iter().map(row).collect();
+    print_table(["PARTITION", "PENDING", "NEXT-DUE", "LATE"], &rows)?;
+    for (partition, status) in statuses {
+        if let Some(reason) = &status.blocked {
+            complain(&format!("delivery from partition {partition} is blocked: {reason}"));
+        }
+    }
+    Ok(())
+}

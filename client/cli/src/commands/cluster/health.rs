@@ -1,0 +1,75 @@
+//! `synod cluster health`
+
+use std::time::Duration;
+
+use super::HealthArgs;
+use crate::inspection::deadline::Deadline;
+use crate::inspection::survey::{Problem, Survey};
+use crate::reports::Health;
+use crate::terminal::output::{Failure, complain, print};
+
+/// Succeeds only when every broker answers where it says it is, every partition has a leader, and
+/// every replica is there, intact, and in sync.
+pub(crate) async fn run(args: HealthArgs) -> Result<(), Failure> {
+    let health = match args.wait {
+        None => judge(&Survey::take_settled(&args.admin.admin().await?).await?),
+        Some(limit) => wait(&args, limit).await?,
+    };
+    let problem_count = health.problems.len();
+    args.admin.report(health, print_health)?;
+    match problem_count {
+        0 => Ok(()),
+        1 => Err(Failure::failed("unhealthy: 1 problem")),
+        count => Err(Failure::failed(format!("unhealthy: {count} problems"))),
+    }
+}
+
+fn print_health(health: &Health) -> Result<(), Failure> {
+    if health.healthy {
+        let count =
+            |count, one: &str| format!("{count} {one}{}", if count == 1 { "" } else { "s" });
+        let (brokers, partitions) =
+            (count(health.brokers, "broker"), count(health.partitions, "partition"));
+        print(&format!("healthy: {brokers}, {partitions}\n"))?;
+    }
+    health.problems.iter().try_for_each(|problem| print(&format!("{problem}\n")))?;
+    health.warnings.iter().try_for_each(|warning| print(&format!("warning: {warning}\n")))
+}
+
+fn judge(survey: &Survey) -> Health {
+    let problems: Vec<String> = survey.problems().iter().map(Problem::text).collect();
+    Health {
+        healthy: problems.is_empty(),
+        brokers: survey.cluster.brokers.len(),
+        partitions: survey.topics.iter().map(|topic| topic.partitions.len()).sum(),
+        problems,
+        warnings: survey.warnings.iter().map(Problem::text).collect(),
+    }
+}
+
+/// Looks again until all is well or time is up, and says on standard error what it waits for.
+async fn wait(args: &HealthArgs, limit: Duration) -> Result<Health, Failure> {
+    let deadline = Deadline::new(limit);
+    let mut told = String::new();
+    loop {
+        // All brokers that were named may be down for a moment.
+        let seen = match args.admin.admin().await {
+            Ok(admin) => Survey::take(&admin).await.map(|it| judge(&it)).map_err(Failure::from),
+            Err(failure) => Err(failure),
+        };
+        let missing = match &seen {
+            Ok(health) if health.healthy => return seen,
+            Ok(health) => health.problems.join("; "),
+            Err(Failure::Failed(reason)) => reason.clone(),
+            Err(_) => return seen,
+        };
+        if deadline.is_over() {
+            return seen;
+        }
+        if missing != told {
+            complain(&format!("waiting: {missing}"));
+            told = missing;
+        }
+        deadline.pause().await;
+    }
+}

@@ -1,0 +1,379 @@
+//! The implementation of `synod group …`.
+
+pub(crate) mod args;
+pub(crate) mod config;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+use synod_client_core::Error;
+use synod_client_core::admin::{
+    Admin, GroupDescription, GroupMember, PartitionLag, ReachableGroups,
+};
+use synod_client_core::cluster::{Isolation, OffsetSpec, PerPartition, TopicPartition};
+use synod_client_core::consumer::{CommittedOffset, Start};
+use synod_wire::security::Escaped;
+
+use crate::access::connect::AdminArgs;
+use crate::arguments::topic_names;
+use crate::reports::ResetOffset;
+use crate::terminal::each::{Outcome, for_each};
+use crate::terminal::output::{Failure, all_well, print, print_table, shown};
+use crate::terminal::watch;
+use args::{
+    DeleteArgs, DescribeArgs, GroupCommand, ListArgs, OffsetDeleteArgs, ResetArgs, ResetTo,
+};
+
+pub(crate) async fn run(command: GroupCommand) -> Result<(), Failure> {
+    match command {
+        GroupCommand::List(args) => list(args).await,
+        GroupCommand::Describe(args) => describe(args).await,
+        GroupCommand::Reset(args) => reset(args).await,
+        GroupCommand::Delete(args) => delete(args).await,
+        GroupCommand::OffsetDelete(args) => delete_offsets(args).await,
+        GroupCommand::Config(args) => config::run(args).await,
+    }
+}
+
+#[derive(Serialize)]
+struct Listed {
+    group: String,
+    state: String,
+    protocol_type: String,
+    coordinator: i32,
+}
+
+async fn list(args: ListArgs) -> Result<(), Failure> {
+    let admin = args.admin.admin().await?;
+    let found = admin.reachable_groups().await;
+    let unlisted = unlisted(&found);
+    let groups = found.groups.into_iter().map(|group| Listed {
+        group: group.id,
+        state: group.state,
+        protocol_type: group.protocol_type,
+        coordinator: group.coordinator,
+    });
+    let groups: Vec<_> = groups.collect();
+    args.admin.show(&groups, |groups| {
+        let row = |group: &Listed| {
+            let coordinator = group.coordinator.to_string();
+            [group.group.clone(), group.state.clone(), group.protocol_type.clone(), coordinator]
+        };
+        let rows: Vec<_> = groups.iter().map(row).collect();
+        print_table(["GROUP", "STATE", "TYPE", "COORDINATOR"], &rows)
+    })?;
+    all_well(unlisted)
+}
+
+/// The reasons why a list of groups is incomplete.
+pub(crate) fn unlisted(found: &ReachableGroups) -> Vec<String> {
+    let silent = found.silent.iter().map(|(broker, error)| {
+        format!("coordinator {broker} did not respond, so its groups are missing: {error}")
+    });
+    let leaderless = (!found.leaderless.is_empty()).then(|| {
+        let count = found.leaderless.len();
+        format!(
+            "{count} partitions of __consumer_offsets have no leader, so their groups are missing"
+        )
+    });
+    silent.chain(leaderless).collect()
+}
+
+#[derive(Serialize)]
+struct Described {
+    group: String,
+    state: String,
+    protocol: String,
+    coordinator: i32,
+    members: Vec<Member>,
+    partitions: Vec<Place>,
+}
+
+#[derive(Serialize)]
+struct Member {
+    id: String,
+    instance_id: Option<String>,
+    client_id: String,
+    host: String,
+    partitions: usize,
+}
+
+/// Where the group stands in one partition.
+#[derive(Serialize)]
+struct Place {
+    topic: String,
+    partition: i32,
+    committed_offset: Option<i64>,
+    end_offset: Option<i64>,
+    lag: Option<i64>,
+    lag_seconds: Option<f64>,
+    member: Option<String>,
+    error: Option<String>,
+}
+
+async fn describe(args: DescribeArgs) -> Result<(), Failure> {
+    let admin = args.admin.admin().await?;
+    let sample = async || {
+        let mut described = Vec::new();
+        for group in &args.groups {
+            let description = existing(&admin, group).await?;
+            let assigned = description.members.iter().flat_map(|member| &member.assignment);
+            let lags = admin.group_lag(group, assigned.cloned().collect(), usize::MAX).await?;
+            described.push(combine(description, lags));
+        }
+        Ok(described)
+    };
+    let plain = |described: &Vec<Described>| described.iter().try_for_each(print_described);
+    match args.watch {
+        true => watch::run(args.interval, args.admin.json, sample, plain).await,
+        false => args.admin.show(&sample().await?, plain),
+    }
+}
+
+/// A group that exists, or the failure to say so.
+async fn existing(admin: &Admin, group: &str) -> Result<GroupDescription, Failure> {
+    let description = admin.group(group).await?;
+    match description.state.as_str() {
+        "Dead" => Err(Failure::failed(format!("group {group}: there is no such group"))),
+        _ => Ok(description),
+    }
+}
+
+fn combine(group: GroupDescription, lags: BTreeMap<TopicPartition, PartitionLag>) -> Described {
+    let owner = |partition: &TopicPartition| {
+        group.members.iter().find(|member| member.assignment.contains(partition))
+    };
+    let place = |(partition, lag): (TopicPartition, PartitionLag)| Place {
+        committed_offset: lag.committed,
+        member: owner(&partition).map(|member| member.id.clone()),
+        topic: partition.topic.to_string(),
+        partition: partition.partition,
+        end_offset: lag.end,
+        lag: lag.records,
+        lag_seconds: lag.seconds,
+        error: lag.error,
+    };
+    let partitions = lags.into_iter().map(place).collect();
+    let member = |member: &GroupMember| Member {
+        id: member.id.clone(),
+        instance_id: member.instance_id.clone(),
+        client_id: member.client_id.clone(),
+        host: member.host.clone(),
+        partitions: member.assignment.len(),
+    };
+    Described {
+        members: group.members.iter().map(member).collect(),
+        partitions,
+        group: group.id,
+        state: group.state,
+        protocol: group.protocol,
+        coordinator: group.coordinator,
+    }
+}
+
+fn print_described(group: &Described) -> Result<(), Failure> {
+    let lag: i64 = group.partitions.iter().filter_map(|place| place.lag).sum();
+    print(&format!(
+        "group {}  state {}  assignor {}  coordinator {}  members {}  lag {lag}\n",
+        Escaped(&group.group),
+        group.state,
+        Escaped(Some(&group.protocol).filter(|name| !name.is_empty()).map_or("-", |name| name)),
+        group.coordinator,
+        group.members.len(),
+    ))?;
+    let row = |place: &Place| {
+        [
+            place.topic.clone(),
+            place.partition.to_string(),
+            shown(place.committed_offset),
+            shown(place.end_offset),
+            shown(place.lag),
+            shown(place.lag_seconds.map(|seconds| format!("{seconds:.1}"))),
+            shown(place.error.as_ref().or(place.member.as_ref())),
+        ]
+    };
+    let heading = ["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "LAG-SECONDS", "MEMBER"];
+    print_table(heading, &group.partitions.iter().map(row).collect::<Vec<_>>())?;
+    if group.members.is_empty() {
+        return Ok(());
+    }
+    let row = |member: &Member| {
+        [
+            member.id.clone(),
+            shown(member.instance_id.as_ref()),
+            member.client_id.clone(),
+            member.host.clone(),
+            member.partitions.to_string(),
+        ]
+    };
+    let heading = ["MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS"];
+    print_table(heading, &group.members.iter().map(row).collect::<Vec<_>>())
+}
+
+async fn reset(args: ResetArgs) -> Result<(), Failure> {
+    let admin = args.admin.admin().await?;
+    let group = &args.group;
+    let offsets = admin.group_offsets_now(group).await?;
+    let topics = [args.topics, args.topic_list].concat();
+    let partitions = match topics.is_empty() {
+        false => named(&admin, &topics).await?,
+        true if offsets.is_empty() => {
+            let reason =
+                format!("group {group} has no committed offsets: specify topics with --topic");
+            return Err(Failure::failed(reason));
+        }
+        true => offsets.keys().cloned().collect(),
+    };
+    if !admin.group(group).await?.members.is_empty() {
+        let reason = format!(
+            "group {group} has members: stop them first, or they will overwrite the new \
+                 offsets"
+        );
+        return Err(Failure::failed(reason));
+    }
+    let targets = targets(&admin, &args.to, &partitions, &offsets).await?;
+    if !args.dry_run {
+        let wanted = targets.iter().map(|(p, &offset)| (p.clone(), CommittedOffset::new(offset)));
+        all_well(failures(admin.alter_group_offsets(group, &wanted.collect()).await?))?;
+    }
+    show_reset(&args.admin, args.dry_run, &offsets, &targets)
+}
+
+pub(crate) fn show_reset(
+    args: &AdminArgs,
+    is_dry_run: bool,
+    offsets: &BTreeMap<TopicPartition, CommittedOffset>,
+    targets: &BTreeMap<TopicPartition, i64>,
+) -> Result<(), Failure> {
+    let moved = targets.iter().map(|(partition, &after)| ResetOffset {
+        topic: partition.topic.to_string(),
+        partition: partition.partition,
+        before: offsets.get(partition).map(|committed| committed.offset),
+        after,
+    });
+    let moved: Vec<_> = moved.collect();
+    args.report(moved, |moved| {
+        let row = |moved: &ResetOffset| {
+            let (partition, after) = (moved.partition.to_string(), moved.after.to_string());
+            [moved.topic.clone(), partition, shown(moved.before), after]
+        };
+        let after = if is_dry_run { "WOULD BE" } else { "IS" };
+        let rows: Vec<_> = moved.iter().map(row).collect();
+        print_table(["TOPIC", "PARTITION", "WAS", after], &rows)
+    })
+}
+
+/// Where each partition shall stand; never before its first record or behind its end.
+pub(crate) async fn targets(
+    admin: &Admin,
+    to: &ResetTo,
+    partitions: &BTreeSet<TopicPartition>,
+    offsets: &BTreeMap<TopicPartition, CommittedOffset>,
+) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+    let find = async |spec| {
+        let all = partitions.iter().cloned();
+        let found = admin.cluster().list_offsets(all, spec, Isolation::ReadUncommitted).await;
+        let each = found.into_iter().map(|(p, result)| Ok((p, result?.map(|found| found.offset))));
+        each.collect::<Result<BTreeMap<_, _>, Failure>>()
+    };
+    let (firsts, ends) = (find(OffsetSpec::Beginning).await?, find(OffsetSpec::End).await?);
+    let time = match to.to {
+        Some(Start::Timestamp(time)) => Some(time),
+        _ => to.to_datetime,
+    };
+    let times = match time {
+        Some(time) => find(OffsetSpec::Timestamp(time)).await?,
+        None => BTreeMap::new(),
+    };
+    let mut targets = BTreeMap::new();
+    for partition in partitions {
+        let first = firsts.get(partition).copied().flatten().unwrap_or(0);
+        let end = ends.get(partition).copied().flatten().unwrap_or(first);
+        let wanted = match to {
+            ResetTo { to_earliest: true, .. } | ResetTo { to: Some(Start::Beginning), .. } => first,
+            ResetTo { to_offset: Some(offset), .. } => *offset,
+            _ if time.is_some() => times.get(partition).copied().flatten().unwrap_or(end),
+            ResetTo { shift: Some(shift), .. } => match offsets.get(partition) {
+                Some(committed) => committed.offset.saturating_add(*shift),
+                None => {
+                    let reason = format!("{partition}: there is no committed offset to shift");
+                    return Err(Failure::failed(reason));
+                }
+            },
+            ResetTo { .. } => end,
+        };
+        targets.insert(partition.clone(), wanted.clamp(first, end.max(first)));
+    }
+    Ok(targets)
+}
+
+async fn delete(args: DeleteArgs) -> Result<(), Failure> {
+    let admin = args.admin.admin().await?;
+    for_each(args.admin.json, "group", &args.groups, |group| {
+        let admin = &admin;
+        async move { admin.delete_group(&group).await.map(|()| Outcome::Deleted) }
+    })
+    .await
+}
+
+#[derive(Serialize)]
+struct OffsetDeleted {
+    topic: String,
+    partition: i32,
+    error: Option<String>,
+}
+
+async fn delete_offsets(args: OffsetDeleteArgs) -> Result<(), Failure> {
+    let admin = args.admin.admin().await?;
+    let partitions: Vec<_> = named(&admin, &args.topics).await?.into_iter().collect();
+    let results = admin.delete_group_offsets(&args.group, &partitions).await?;
+    let deleted = results.into_iter().map(|(partition, result)| OffsetDeleted {
+        topic: partition.topic.to_string(),
+        partition: partition.partition,
+        error: result.err().map(|error| error.to_string()),
+    });
+    let deleted: Vec<_> = deleted.collect();
+    args.admin.show(&deleted, |deleted| {
+        let count = deleted.iter().filter(|deleted| deleted.error.is_none()).count();
+        match count {
+            0 => Ok(()),
+            _ => {
+                let group = &args.group;
+                let group = Escaped(group);
+                print(&format!("deleted the offsets of {count} partitions of group {group}\n"))
+            }
+        }
+    })?;
+    all_well(deleted.into_iter().filter_map(|deleted| deleted.error))
+}
+
+pub(crate) fn failures<T>(results: PerPartition<T>) -> impl Iterator<Item = Error> {
+    results.into_values().filter_map(Result::err)
+}
+
+/// The partitions that `TOPIC` or `TOPIC:0,1` name.
+pub(crate) async fn named(
+    admin: &Admin,
+    topics: &[String],
+) -> Result<BTreeSet<TopicPartition>, Failure> {
+    let mut partitions = BTreeSet::new();
+    for text in topics {
+        let (name, numbers) = match text.rsplit_once(':') {
+            None => (text.as_str(), None),
+            Some((name, list)) => {
+                let numbers: Result<Vec<i32>, _> = list.split(',').map(str::parse).collect();
+                let bad = |_| Failure::usage(format!("'{text}' is not TOPIC or TOPIC:0,1"));
+                (name, Some(numbers.map_err(bad)?))
+            }
+        };
+        let topic = topic_names::find(admin.cluster(), name).await?;
+        let all = topic.partitions.iter().map(|partition| partition.index);
+        for number in numbers.unwrap_or_else(|| all.collect()) {
+            if topic.partition(number).is_none() {
+                return Err(Failure::failed(format!("topic {name} has no partition {number}")));
+            }
+            partitions.insert(TopicPartition::new(name, number));
+        }
+    }
+    Ok(partitions)
+}

@@ -1,0 +1,112 @@
+//! `synod mirror …`. A mirror copies another cluster's topics with their offsets.
+
+mod compare;
+mod configure;
+mod copy_back;
+mod import_users;
+mod promote;
+mod source;
+mod status;
+mod verify;
+
+use std::process::ExitCode;
+
+use clap::Subcommand;
+use synod_client_core::admin::Admin;
+use synod_wire::mirror::{MirrorOperation, MirrorStatus};
+
+use crate::arguments::topic_names::did_you_mean;
+use crate::terminal::output::{Failure, conclude};
+use crate::terminal::prompt;
+
+/// What to do with mirrors.
+#[derive(Debug, Subcommand)]
+#[non_exhaustive]
+pub enum MirrorCommand {
+    /// Show what a mirror of a cluster would copy, and what it would not
+    Check(configure::CheckArgs),
+    /// Start copying another cluster's topics, group offsets, ACLs and quotas
+    Create(configure::CreateArgs),
+    /// Change what a mirror copies, its rate, or its source's address
+    Alter(configure::AlterArgs),
+    /// Show the lag of mirrors, and what is stuck
+    #[command(visible_alias = "list")]
+    Status(status::StatusArgs),
+    /// Compare a mirror with its source, record by record
+    Verify(verify::VerifyArgs),
+    /// Stop reading from the source
+    Pause(configure::NameArgs),
+    /// Continue reading from the source, and cancel a promotion that is not complete
+    Resume(configure::NameArgs),
+    /// Make topics writable as soon as they have all of the source's records
+    Promote(promote::PromoteArgs),
+    /// Make topics writable now, without the records that are not copied yet
+    Failover(promote::PromoteArgs),
+    /// Copy new records and group offsets back to Apache Kafka, at the same offsets
+    CopyBack(copy_back::CopyBackArgs),
+    /// Import SCRAM users from a dump of Apache Kafka's metadata log
+    ImportUsers(import_users::ImportArgs),
+    /// Delete a mirror. Its promoted topics stay
+    Delete(configure::DeleteArgs),
+}
+
+impl MirrorCommand {
+    /// As [`ClientCommand::run`](crate::ClientCommand::run).
+    pub async fn run(self) -> ExitCode {
+        conclude(run(self).await)
+    }
+}
+
+pub(crate) async fn run(command: MirrorCommand) -> Result<(), Failure> {
+    match command {
+        MirrorCommand::Check(args) => configure::check(args).await,
+        MirrorCommand::Create(args) => configure::create(args).await,
+        MirrorCommand::Alter(args) => configure::alter(args).await,
+        MirrorCommand::Status(args) => status::run(args).await,
+        MirrorCommand::Verify(args) => Box::pin(verify::run(args)).await,
+        MirrorCommand::Pause(args) => args.run(MirrorOperation::Pause, "paused").await,
+        MirrorCommand::Resume(args) => args.run(MirrorOperation::Resume, "resumed").await,
+        MirrorCommand::Promote(args) => promote::promote(args).await,
+        MirrorCommand::Failover(args) => promote::fail_over(args).await,
+        MirrorCommand::CopyBack(args) => Box::pin(copy_back::run(args)).await,
+        MirrorCommand::ImportUsers(args) => import_users::run(args).await,
+        MirrorCommand::Delete(args) => configure::delete(args).await,
+    }
+}
+
+/// The status of a mirror with only these topics, or with all if none is named.
+async fn find(admin: &Admin, name: &str, topics: &[String]) -> Result<MirrorStatus, Failure> {
+    let mut all = admin.mirrors().await?;
+    let Some(at) = all.iter().position(|it| it.name == name) else {
+        let hint = did_you_mean(name, all.iter().map(|it| it.name.as_str()));
+        let hint = hint.unwrap_or_else(|| "synod mirror status lists all mirrors".into());
+        return Err(Failure::failed(format!("mirror {name} does not exist; {hint}")));
+    };
+    let mut mirror = all.swap_remove(at);
+    if let Some(topic) = topics.iter().find(|it| mirror.topics.iter().all(|own| own.name != **it)) {
+        return Err(Failure::failed(format!("{topic} is not a topic of mirror {name}")));
+    }
+    if !topics.is_empty() {
+        mirror.topics.retain(|it| topics.contains(&it.name));
+        mirror.lag = mirror.topics.iter().map(|it| it.lag).sum();
+    }
+    Ok(mirror)
+}
+
+/// Asks the user unless the command line has `--yes`, or the caller has asked.
+fn confirm(is_confirmed: bool, consequence: &str) -> Result<(), Failure> {
+    if is_confirmed || crate::terminal::embedded::is_active() {
+        Ok(())
+    } else if !prompt::is_possible() {
+        Err(Failure::usage(format!("{consequence} Pass --yes to do that.")))
+    } else if prompt::is_agreed(&format!("{consequence} Continue?"))? {
+        Ok(())
+    } else {
+        Err(Failure::failed("nothing was changed"))
+    }
+}
+
+/// Such as `1 topic` or `2 topics`.
+fn counted<T: std::fmt::Display + PartialEq + From<u8>>(count: T, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1.into() { "" } else { "s" })
+}

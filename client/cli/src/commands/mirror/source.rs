@@ -1,0 +1,127 @@
+//! A command's own connection to a mirror's source, and the logs on both sides.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use synod_client_core::admin::Admin;
+use synod_client_core::cluster::{Isolation, OffsetSpec, TopicPartition};
+use synod_client_core::consumer::{Consumer, ConsumerConfig, ConsumerRecord, OffsetReset, Start};
+use synod_client_core::{ClientConfig, Cluster, Error};
+use synod_wire::mirror::MirrorStatus;
+
+use super::find;
+use crate::access::config_from_file;
+use crate::access::connect::{AdminArgs, with_port};
+use crate::terminal::output::Failure;
+
+/// The options of a command that connects to both clusters.
+#[derive(Debug, Args)]
+pub(super) struct BothArgs {
+    /// Name of the mirror
+    name: String,
+    /// Topics of the mirror [default: all]
+    topics: Vec<String>,
+    /// Bootstrap brokers of the source, if this machine needs other addresses than the mirror's
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
+    source: Vec<String>,
+    /// Kafka properties file with the TLS and SASL settings for the source
+    #[arg(long, value_name = "FILE")]
+    source_config: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) admin: AdminArgs,
+}
+
+/// A mirror and its two clusters.
+pub(super) struct Both {
+    pub(super) mirror: MirrorStatus,
+    pub(super) local: Admin,
+    pub(super) source: Admin,
+}
+
+impl BothArgs {
+    pub(super) async fn connect(&self) -> Result<Both, Failure> {
+        let local = self.admin.admin().await?;
+        let mirror = find(&local, &self.name, &self.topics).await?;
+        let brokers = if self.source.is_empty() { &mirror.settings.source } else { &self.source };
+        let brokers: Vec<_> = brokers.iter().map(|it| with_port(it.trim())).collect();
+        let config = match (&self.source_config, &mirror.settings.credentials) {
+            (Some(path), _) => config_from_file(path, &brokers).map_err(Failure::usage)?,
+            (None, Some(_)) if self.source.is_empty() => {
+                return Err(Failure::usage(
+                    "the source needs credentials; pass --source-config FILE",
+                ));
+            }
+            (None, _) => ClientConfig::new(brokers),
+        };
+        let timeout = self.admin.connect.timeout;
+        let config =
+            config.connect_timeout(timeout).request_timeout(timeout).operation_timeout(timeout);
+        let source = Cluster::connect(config.client_id("synod-cli")).await;
+        let source = source.map_err(|error| Failure::failed(format!("source: {error}")))?;
+        if source.all_topics().await?.cluster_id() != Some(&mirror.source_cluster_id) {
+            let id = &mirror.source_cluster_id;
+            return Err(Failure::failed(format!("that address does not lead to cluster {id}")));
+        }
+        Ok(Both { mirror, local, source: Admin::new(source) })
+    }
+}
+
+/// The offsets from the log start to the last stable offset, or with `ReadUncommitted` to the end.
+pub(super) async fn bounds(
+    admin: &Admin,
+    partitions: &[TopicPartition],
+    isolation: Isolation,
+) -> BTreeMap<TopicPartition, Result<Range<i64>, Error>> {
+    let list = |spec| admin.cluster().list_offsets(partitions.to_vec(), spec, isolation);
+    let (starts, ends) = (list(OffsetSpec::Beginning).await, list(OffsetSpec::End).await);
+    let ranges = starts.into_iter().zip(ends.into_values()).map(|((partition, start), end)| {
+        let offset =
+            |it: Option<synod_client_core::cluster::FoundOffset>| it.map_or(0, |it| it.offset);
+        (partition, start.and_then(|start| Ok(offset(start)..offset(end?))))
+    });
+    ranges.collect()
+}
+
+/// Reads the committed records of one range after another.
+pub(super) struct Reader {
+    consumer: Consumer,
+    /// `None` when the range has been fetched.
+    range: Option<(TopicPartition, i64)>,
+    records: VecDeque<ConsumerRecord>,
+}
+
+impl Reader {
+    pub(super) fn new(admin: &Admin) -> Result<Reader, Error> {
+        let config = ConsumerConfig::default()
+            .offset_reset(OffsetReset::Fail)
+            .max_fetch_wait(Duration::from_millis(10))
+            .retry_timeout(Some(admin.cluster().config().operation_timeout));
+        let consumer = Consumer::new(admin.cluster().clone(), config)?;
+        Ok(Reader { consumer, range: None, records: VecDeque::new() })
+    }
+
+    pub(super) async fn open(
+        &mut self,
+        partition: &TopicPartition,
+        range: Range<i64>,
+    ) -> Result<(), Error> {
+        self.records.clear();
+        self.range = (!range.is_empty()).then(|| (partition.clone(), range.end));
+        let start = Start::Offset(range.start.cast_unsigned());
+        self.consumer.assign(self.range.iter().map(|(it, _)| (it.clone(), start))).await
+    }
+
+    pub(super) async fn next(&mut self) -> Result<Option<ConsumerRecord>, Error> {
+        while let Some((partition, end)) = self.range.as_ref().filter(|_| self.records.is_empty()) {
+            let records = self.consumer.poll(Duration::from_millis(20)).await?;
+            self.records.extend(records.into_iter().filter(|it| it.offset < *end));
+            if self.consumer.position(partition)? >= *end {
+                self.range = None;
+            }
+        }
+        Ok(self.records.pop_front())
+    }
+}

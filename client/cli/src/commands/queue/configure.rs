@@ -1,0 +1,224 @@
+//! `synod queue create`, `alter` and `delete`
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::Args;
+use synod_client_core::Error;
+use synod_client_core::admin::{Admin, ConfigChange, ConfigResource, NewTopic};
+use synod_client_core::cluster::{Isolation, OffsetSpec};
+use synod_wire::ErrorCode;
+
+use crate::access::connect::AdminArgs;
+use crate::arguments::complete;
+use crate::arguments::units::{parse_setting, plain_setting_value};
+use crate::commands::group;
+use crate::commands::group::args::DeleteArgs;
+use crate::commands::group::config::{self, Changes};
+use crate::terminal::each::{Outcome, for_each};
+use crate::terminal::output::{Failure, all_well, warn};
+
+pub(super) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+const DEAD_LETTER_COPY: &str = "errors.deadletterqueue.copy.record.enable";
+const DEAD_LETTER_ENABLE: &str = "errors.deadletterqueue.group.enable";
+pub(super) const OFFSET_RESET: &str = "share.auto.offset.reset";
+
+/// Arguments of `queue create`.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The queue starts at the earliest record, and copies dead letters to dlq.GROUP.
+Topics that exist are used as they are, so the command can be repeated.
+
+Example:
+  synod queue create jobs --ordering key --backoff 1s --max-deliveries 3")]
+pub struct CreateArgs {
+    /// Id of the share group
+    pub group: String,
+    /// Topic of the queue; may be repeated [default: the group id]
+    #[arg(short = 't', long = "topic", value_name = "TOPIC", add = complete::topics())]
+    pub topics: Vec<String>,
+    /// Number of partitions of a new topic [default: the broker's default]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
+    pub partitions: Option<i32>,
+    #[command(flatten)]
+    configs: Configs,
+    #[command(flatten)]
+    admin: AdminArgs,
+}
+
+/// Arguments of `queue alter`.
+#[derive(Debug, Args)]
+pub struct AlterArgs {
+    /// Id of the share group
+    #[arg(add = complete::groups())]
+    pub group: String,
+    #[command(flatten)]
+    configs: Configs,
+    /// Reset a group config to its default; may be repeated
+    #[arg(short, long, value_name = "NAME")]
+    pub unset: Vec<String>,
+    #[command(flatten)]
+    admin: AdminArgs,
+}
+
+#[derive(Debug, Args)]
+struct Configs {
+    /// Deliver records with the same key one at a time and in order, or in any order
+    #[arg(long, value_parser = ["key", "none"])]
+    ordering: Option<String>,
+    /// Give up on a record after this many deliveries
+    #[arg(long, value_name = "N")]
+    max_deliveries: Option<u16>,
+    /// Deliver a record again if its worker does not respond for this long, such as 30s
+    #[arg(long, value_name = "DURATION", value_parser = parse_ms)]
+    lock_duration: Option<String>,
+    /// Wait this long before the first retry, and twice as long before each further one
+    #[arg(long, value_name = "DURATION", value_parser = parse_ms)]
+    backoff: Option<String>,
+    /// Wait at most this long before a retry
+    #[arg(long, value_name = "DURATION", value_parser = parse_ms)]
+    max_backoff: Option<String>,
+    /// Copy dead letters to this topic, which is created if necessary; it must start with dlq.
+    #[arg(long, value_name = "TOPIC")]
+    dead_letter_topic: Option<String>,
+    /// Skip dead letters instead of copying them to a topic
+    #[arg(long, conflicts_with = "dead_letter_topic")]
+    no_dead_letters: bool,
+    /// Set any group config; may be repeated
+    #[arg(short, long, alias = "config", value_name = "NAME=VALUE", value_parser = parse_setting)]
+    set: Vec<(String, String)>,
+}
+
+fn parse_ms(text: &str) -> Result<String, String> {
+    let ms = plain_setting_value("ms", text).ok().filter(|ms| ms.parse::<u32>().is_ok());
+    ms.ok_or_else(|| "expected a duration such as 500ms, 30s or 5m".into())
+}
+
+impl Configs {
+    fn changes(self) -> Changes {
+        let flags = [
+            ("share.ordering", self.ordering),
+            ("share.delivery.count.limit", self.max_deliveries.map(|it| it.to_string())),
+            ("share.record.lock.duration.ms", self.lock_duration),
+            ("share.retry.backoff.ms", self.backoff),
+            ("share.retry.backoff.max.ms", self.max_backoff),
+            (DEAD_LETTER_COPY, self.dead_letter_topic.is_some().then(|| "true".into())),
+            (DEAD_LETTER_TOPIC, self.dead_letter_topic),
+        ];
+        let flags = flags.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
+        let set = flags.chain(self.set).map(|(name, value)| (name, Some(value)));
+        set.chain(self.no_dead_letters.then(|| (DEAD_LETTER_TOPIC.into(), None))).collect()
+    }
+}
+
+pub(super) async fn create(args: CreateArgs) -> Result<(), Failure> {
+    let (admin, group) = (args.admin.admin().await?, &args.group);
+    let topics = if args.topics.is_empty() { vec![group.clone()] } else { args.topics };
+    let existing = admin.group(group).await?;
+    if existing.state != "Dead" && existing.protocol_type != "share" {
+        let reason = format!("group {group} is a consumer group: choose another id for the queue");
+        return Err(Failure::failed(reason));
+    }
+    let (own, mut changes) = (own_configs(&admin, group).await?, args.configs.changes());
+    let mut defaults = vec![(OFFSET_RESET, "earliest".into())];
+    if !own.contains_key(DEAD_LETTER_TOPIC) && !changes.contains_key(DEAD_LETTER_TOPIC) {
+        defaults.push((DEAD_LETTER_TOPIC, format!("dlq.{group}")));
+        defaults.push((DEAD_LETTER_COPY, "true".into()));
+    }
+    for (name, value) in defaults.into_iter().filter(|(name, _)| !own.contains_key(*name)) {
+        changes.entry(name.into()).or_insert(Some(value));
+    }
+    apply(&admin, group, &changes).await?;
+    for name in &topics {
+        create_topic(&admin, NewTopic::new(name).partitions(args.partitions.unwrap_or(-1))).await?;
+    }
+    let reset = changes.get(OFFSET_RESET).map_or(own.get(OFFSET_RESET), Option::as_ref);
+    match reset.map(String::as_str) {
+        Some("earliest") => start_at(&admin, group, &topics, OffsetSpec::Beginning).await?,
+        Some("latest") => start_at(&admin, group, &topics, OffsetSpec::End).await?,
+        _ => {}
+    }
+    config::show_changes(&args.admin, changes)
+}
+
+pub(super) async fn alter(args: AlterArgs) -> Result<(), Failure> {
+    let mut changes: Changes = args.unset.into_iter().map(|name| (name, None)).collect();
+    changes.extend(args.configs.changes());
+    if changes.is_empty() {
+        return Err(Failure::usage("nothing to change: see synod queue alter --help"));
+    }
+    apply(&args.admin.admin().await?, &args.group, &changes).await?;
+    config::show_changes(&args.admin, changes)
+}
+
+pub(super) async fn delete(args: DeleteArgs) -> Result<(), Failure> {
+    let admin = &args.admin.admin().await?;
+    for_each(args.admin.json, "queue", &args.groups, |group| async move {
+        admin.share_group(&group).await?;
+        let own = own_configs(admin, &group).await?;
+        admin.delete_group(&group).await?;
+        if !own.is_empty() {
+            let unset: Vec<_> = own.into_keys().map(ConfigChange::Unset).collect();
+            admin.alter_group_configs(&group, &unset, false).await?;
+        }
+        Ok(Outcome::Deleted)
+    })
+    .await
+}
+
+/// The configs that a group sets itself.
+pub(super) async fn own_configs(
+    admin: &Admin,
+    group: &str,
+) -> Result<BTreeMap<String, String>, Error> {
+    let own = admin.group_configs(group).await?.into_iter().filter(|it| !it.is_default);
+    Ok(own.map(|it| (it.name, it.value.unwrap_or_default())).collect())
+}
+
+/// Changes the configs, after preparing the dead-letter topic that they name.
+async fn apply(admin: &Admin, group: &str, changes: &Changes) -> Result<(), Failure> {
+    if let Some(name) =
+        changes.get(DEAD_LETTER_TOPIC).cloned().flatten().filter(|it| !it.is_empty())
+    {
+        config::alter(admin, group, changes, true).await?;
+        if !create_topic(admin, NewTopic::new(&name).config(DEAD_LETTER_ENABLE, "true")).await? {
+            let enable = ConfigChange::Set(DEAD_LETTER_ENABLE.into(), "true".into());
+            admin.alter_config(&ConfigResource::Topic(name), &[enable], false).await?;
+        }
+    }
+    config::alter(admin, group, changes, false).await
+}
+
+/// Returns whether the topic is new.
+async fn create_topic(admin: &Admin, topic: NewTopic) -> Result<bool, Error> {
+    match admin.create_topic(topic).await {
+        Err(error) if error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) => Ok(false),
+        created => created.inspect(warn).map(|_| true),
+    }
+}
+
+/// Gives start offsets to the partitions without one, so that the queue and its backlog are visible
+/// before a worker starts.
+async fn start_at(
+    admin: &Admin,
+    group: &str,
+    topics: &[String],
+    spec: OffsetSpec,
+) -> Result<(), Failure> {
+    let known = admin.share_group_offsets(group).await?;
+    let mut new: BTreeSet<_> = group::named(admin, topics).await?;
+    new.retain(|partition| !known.contains_key(partition));
+    if new.is_empty() {
+        return Ok(());
+    }
+    let mut offsets = BTreeMap::new();
+    for (partition, found) in
+        admin.cluster().list_offsets(new, spec, Isolation::ReadUncommitted).await
+    {
+        offsets.extend(found?.map(|found| (partition, found.offset)));
+    }
+    match admin.alter_share_group_offsets(group, &offsets).await {
+        // Its members start these partitions by themselves.
+        Err(error) if error.code() == Some(ErrorCode::NON_EMPTY_GROUP) => Ok(()),
+        results => all_well(group::failures(results?)),
+    }
+}

@@ -1,0 +1,107 @@
+//! `synod topic undelete`, `topic purge`, `topic delete --purge` and `topic list --deleted`.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use synod_client_core::Error;
+use synod_client_core::admin::{Admin, DeletedTopic};
+use synod_wire::ErrorCode;
+
+use super::args::{ListArgs, PurgeArgs, UndeleteArgs};
+use crate::arguments::topic_names::Patterns;
+use crate::commands::cluster::bytes;
+use crate::commands::cluster::connections::duration;
+use crate::terminal::each::{Outcome, for_each};
+use crate::terminal::output::{Failure, print_table};
+use crate::terminal::prompt;
+
+pub(crate) async fn list(args: ListArgs) -> Result<(), Failure> {
+    let patterns = args.regex.then(|| Patterns::new(&args.topics)).transpose()?;
+    let mut topics = args.admin.admin().await?.deleted_topics().await?;
+    topics.retain(|it| match &patterns {
+        Some(patterns) => patterns.is_match(&it.name),
+        None => args.topics.is_empty() || args.topics.contains(&it.name),
+    });
+    let now_ms =
+        SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64;
+    let between = |from: i64, to: i64| duration(to.saturating_sub(from).max(0).unsigned_abs());
+    let row = |it: &DeletedTopic| {
+        [
+            it.name.clone(),
+            it.id.clone(),
+            it.partitions.to_string(),
+            bytes(it.size),
+            format!("{} ago", between(it.deleted_ms, now_ms)),
+            format!("in {}", between(now_ms, it.expires_ms)),
+        ]
+    };
+    args.admin.report(topics, |topics| {
+        let rows: Vec<_> = topics.iter().map(row).collect();
+        print_table(["TOPIC", "ID", "PARTITIONS", "SIZE", "DELETED", "EXPIRES"], &rows)
+    })
+}
+
+pub(crate) async fn undelete(args: UndeleteArgs) -> Result<(), Failure> {
+    let (admin, id) = (&args.admin.admin().await?, args.id.as_deref());
+    for_each(args.admin.json, "topic", &args.topics, |name| async move {
+        match &find(admin, &name, id).await?[..] {
+            [topic] if topic.name_taken && !args.replace => {
+                let message = "a new topic has this name; pass --replace to delete it and restore \
+                               the old one";
+                Err(rejected(ErrorCode::TOPIC_ALREADY_EXISTS, &name, message))
+            }
+            [topic] => admin.undelete_topic(topic, args.replace).await.map(|()| Outcome::Restored),
+            _ => {
+                let message = "several deleted topics have this name; choose one from `synod topic \
+                               list --deleted` with --id";
+                Err(rejected(ErrorCode::INVALID_REQUEST, &name, message))
+            }
+        }
+    })
+    .await
+}
+
+pub(crate) async fn purge(args: PurgeArgs) -> Result<(), Failure> {
+    let question = format!("Permanently erase the deleted {}?", args.topics.join(", "));
+    if !args.yes && prompt::is_possible() && !prompt::is_agreed(&question)? {
+        return Err(Failure::failed("nothing was purged"));
+    }
+    let (admin, id) = (&args.admin.admin().await?, args.id.as_deref());
+    for_each(args.admin.json, "topic", &args.topics, |name| async move {
+        for topic in find(admin, &name, id).await? {
+            admin.purge_topic(&topic).await?;
+        }
+        Ok(Outcome::Purged)
+    })
+    .await
+}
+
+/// Deletes a topic. `purge` erases it too, but no topic that had its name before.
+pub(crate) async fn delete(admin: &Admin, name: &str, purge: bool) -> Result<Outcome, Error> {
+    if !purge {
+        return admin.delete_topic(name).await.map(|()| Outcome::Deleted);
+    }
+    let outcome = admin.delete_and_purge_topic(name).await;
+    let code = outcome.as_ref().err().and_then(Error::code);
+    if code == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) && find(admin, name, None).await.is_ok()
+    {
+        let message = "it is already deleted; erase it with `synod topic purge`";
+        return Err(rejected(ErrorCode::INVALID_REQUEST, name, message));
+    }
+    outcome.map(|()| Outcome::Purged)
+}
+
+/// The deleted topics of a name, or the one of them with this id. There is at least one.
+async fn find(admin: &Admin, name: &str, id: Option<&str>) -> Result<Vec<DeletedTopic>, Error> {
+    let mut topics = admin.deleted_topics_named(name).await?;
+    topics.retain(|it| id.is_none_or(|id| it.id == id));
+    if topics.is_empty() {
+        let message = "no such deleted topic; `synod topic list --deleted` shows those that have \
+                       not been purged";
+        return Err(rejected(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, name, message));
+    }
+    Ok(topics)
+}
+
+fn rejected(code: ErrorCode, name: &str, message: &str) -> Error {
+    Error::Broker { code, context: format!("topic {name}").into(), message: message.into() }
+}

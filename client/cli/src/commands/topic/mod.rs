@@ -1,0 +1,429 @@
+//! The implementation of `synod topic …`.
+
+pub(crate) mod alter;
+pub(crate) mod apply;
+pub(crate) mod args;
+pub(crate) mod deleted;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use serde::Serialize;
+use synod_client_core::Error;
+use synod_client_core::admin::{Admin, ConfigEntry, ConfigResource, ConfigSource, NewTopic};
+use synod_client_core::cluster::{
+    FoundOffset, Isolation, OffsetSpec, Partition, PerPartition, Topic, TopicPartition,
+};
+use synod_client_core::consumer::{self, Start};
+use synod_wire::ErrorCode;
+
+use super::cluster::bytes;
+use super::{consume, produce, reassignments};
+use crate::arguments::topic_names::{self, Patterns, suggesting};
+use crate::arguments::{offset_argument, schedule, time};
+use crate::inspection::sizes::Sizes;
+use crate::reports::{DescribedConfig, DescribedPartition, DescribedTopic, ListedTopic};
+use crate::terminal::each::{Outcome, for_each};
+use crate::terminal::output::{Failure, all_well, complain, print, print_table, shown, warn};
+use crate::terminal::prompt;
+use args::{
+    AddPartitionsArgs, CreateArgs, DeleteArgs, DescribeArgs, ListArgs, TopicCommand, TrimArgs,
+};
+
+pub(crate) async fn run(command: TopicCommand) -> Result<(), Failure> {
+    match command {
+        TopicCommand::Create(args) => create(args).await,
+        TopicCommand::List(args) if args.deleted => deleted::list(args).await,
+        TopicCommand::List(args) => list(args).await,
+        TopicCommand::Describe(args) => describe(args).await,
+        TopicCommand::Alter(args) => alter::run(args).await,
+        TopicCommand::AddPartitions(args) => add_partitions(args).await,
+        TopicCommand::Move(args) => reassignments::change(args).await,
+        TopicCommand::Delete(args) => delete(args).await,
+        TopicCommand::Undelete(args) => deleted::undelete(args).await,
+        TopicCommand::Purge(args) => deleted::purge(args).await,
+        TopicCommand::Trim(args) => trim(args).await,
+        TopicCommand::Apply(args) => apply::run(args).await,
+        TopicCommand::Produce(args) => produce::run(args).await,
+        TopicCommand::Consume(args) => consume::run(args).await,
+    }
+}
+
+async fn create(args: CreateArgs) -> Result<(), Failure> {
+    let admin = args.admin.admin().await?;
+    for_each(args.admin.json, "topic", &args.topics, |name| {
+        let mut topic = NewTopic::new(&name);
+        if let Some(count) = args.partitions {
+            topic = topic.partitions(count);
+        }
+        if let Some(count) = args.replicas {
+            topic = topic.replicas(count);
+        }
+        for (name, value) in &args.config {
+            topic = topic.config(name, value);
+        }
+        let admin = &admin;
+        async move {
+            match admin.create_topic(topic).await {
+                Ok(created) => {
+                    warn(&created);
+                    Ok(Outcome::Created)
+                }
+                Err(error)
+                    if args.if_not_exists
+                        && error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) =>
+                {
+                    Ok(Outcome::Exists)
+                }
+                Err(error) => Err(error),
+            }
+        }
+    })
+    .await
+}
+
+async fn delete(args: DeleteArgs) -> Result<(), Failure> {
+    let patterns = args.regex.then(|| Patterns::new(&args.topics)).transpose()?;
+    let verb = if args.purge { "Permanently delete" } else { "Delete" };
+    let question = format!("{verb} {} and all records?", args.topics.join(", "));
+    if !args.regex && !args.yes && prompt::is_possible() && !prompt::is_agreed(&question)? {
+        return Err(Failure::failed("nothing was deleted"));
+    }
+    let admin = args.admin.admin().await?;
+    let names = match patterns {
+        Some(patterns) if args.if_exists => patterns.matches(admin.cluster()).await?,
+        Some(patterns) => patterns.some_matches(admin.cluster()).await?,
+        None => args.topics,
+    };
+    if args.regex && !args.yes && !names.is_empty() {
+        topic_names::confirm("delete", &names)?;
+    }
+    for_each(args.admin.json, "topic", &names, |name| {
+        let admin = &admin;
+        async move {
+            match deleted::delete(admin, &name, args.purge).await {
+                Ok(outcome) => Ok(outcome),
+                Err(error)
+                    if args.if_exists
+                        && error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) =>
+                {
+                    Ok(Outcome::Missing)
+                }
+                Err(error) => suggesting(admin.cluster(), &name, Err(error)).await,
+            }
+        }
+    })
+    .await
+}
+
+/// The topics that `list` and `describe` show: those named, those that match, or all.
+async fn selected(
+    admin: &Admin,
+    names: &[String],
+    is_regex: bool,
+    includes_internal: bool,
+) -> Result<Vec<Arc<Topic>>, Failure> {
+    let mut topics = Vec::new();
+    if is_regex || names.is_empty() {
+        let patterns = is_regex.then(|| Patterns::new(names)).transpose()?;
+        topics = admin.topics().await?;
+        topics.retain(|topic| includes_internal || !topic.is_internal);
+        topics.retain(|topic| patterns.as_ref().is_none_or(|it| it.is_match(&topic.name)));
+    } else {
+        for name in names {
+            topics.push(topic_names::find(admin.cluster(), name).await?);
+        }
+    }
+    Ok(topics)
+}
+
+async fn list(args: ListArgs) -> Result<(), Failure> {
+    let admin = args.admin.admin().await?;
+    let topics = selected(&admin, &args.topics, args.regex, args.internal).await?;
+    let partitions = topics.iter().flat_map(|topic| &topic.partitions);
+    let online = partitions.flat_map(|it| it.replicas.iter().filter(|id| !it.offline.contains(id)));
+    let sizes = Sizes::request(&admin, online.copied().collect::<BTreeSet<_>>()).await;
+    let listed: Vec<_> = topics
+        .iter()
+        .map(|topic| ListedTopic {
+            name: topic.name.to_string(),
+            partitions: topic.partitions.len(),
+            replicas: topic.partitions.first().map_or(0, |partition| partition.replicas.len()),
+            internal: topic.is_internal,
+            size: sizes.of_topic(topic),
+        })
+        .collect();
+    args.admin.report(listed, |listed| {
+        let row = |topic: &ListedTopic| {
+            let (partitions, replicas) = (topic.partitions.to_string(), topic.replicas.to_string());
+            [topic.name.clone(), partitions, replicas, bytes(topic.size)]
+        };
+        let rows: Vec<_> = listed.iter().map(row).collect();
+        print_table(["TOPIC", "PARTITIONS", "REPLICAS", "SIZE"], &rows)
+    })
+}
+
+async fn describe(args: DescribeArgs) -> Result<(), Failure> {
+    let admin = args.admin.admin().await?;
+    let topics = selected(&admin, &args.topics, args.regex, false).await?;
+    if args.regex && topics.is_empty() {
+        return Err(Patterns::new(&args.topics)?.no_match());
+    }
+    let mut described = Vec::new();
+    for topic in topics {
+        let resource = ConfigResource::Topic(topic.name.to_string());
+        let configs = admin.describe_config(&resource).await?;
+        let partitions =
+            || topic.partitions.iter().map(|p| TopicPartition::new(topic.name.clone(), p.index));
+        let isolation = Isolation::ReadUncommitted;
+        let cluster = admin.cluster();
+        let starts = cluster.list_offsets(partitions(), OffsetSpec::Beginning, isolation).await;
+        let ends = cluster.list_offsets(partitions(), OffsetSpec::End, isolation).await;
+        let is_compacted = configs.iter().any(|config| {
+            let value = config.value.as_deref().unwrap_or_default();
+            config.name == "cleanup.policy" && value.contains("compact")
+        });
+        let mut schedules = match schedule::is_scheduled(&configs) {
+            true => schedule::statuses(&admin, &topic).await,
+            false => BTreeMap::new(),
+        };
+        let mut topic = describe_topic(&topic, configs, &starts, &ends, args.all);
+        topic.partitions.iter_mut().for_each(|it| it.schedule = schedules.remove(&it.partition));
+        if is_compacted {
+            describe_compaction(&admin, &mut topic).await;
+        }
+        described.push(topic);
+    }
+    args.admin.report(described, |described| {
+        described.iter().enumerate().try_for_each(|(index, topic)| {
+            if index > 0 {
+                print("\n")?;
+            }
+            print_description(topic)
+        })
+    })
+}
+
+/// Asks the leaders how far the topic is compacted. Apache Kafka's do not tell.
+async fn describe_compaction(admin: &Admin, topic: &mut DescribedTopic) {
+    let leaders: BTreeSet<i32> = topic.partitions.iter().filter_map(|it| it.leader).collect();
+    for leader in leaders {
+        let told = admin.compactions(leader).await.unwrap_or_default();
+        let told = told.into_iter().filter(|(place, _)| *place.topic == *topic.name);
+        for (place, compaction) in told {
+            let led = |it: &&mut DescribedPartition| {
+                it.partition == place.partition && it.leader == Some(leader)
+            };
+            if let Some(partition) = topic.partitions.iter_mut().find(led) {
+                partition.compaction = Some(compaction);
+            }
+        }
+    }
+}
+
+fn describe_topic(
+    topic: &Topic,
+    configs: Vec<ConfigEntry>,
+    starts: &PerPartition<Option<FoundOffset>>,
+    ends: &PerPartition<Option<FoundOffset>>,
+    all: bool,
+) -> DescribedTopic {
+    let config = |entry: ConfigEntry| DescribedConfig {
+        default: entry.source != ConfigSource::Topic,
+        name: entry.name,
+        value: entry.value,
+    };
+    let mut configs: Vec<_> = configs.into_iter().map(config).collect();
+    configs.retain(|config| all || !config.default);
+    configs.sort_by(|a, b| a.name.cmp(&b.name));
+    let partition = |partition: &Partition| {
+        let key = TopicPartition::new(topic.name.clone(), partition.index);
+        let error = [starts.get(&key), ends.get(&key)].into_iter().flatten();
+        let error = error.filter_map(|result| result.as_ref().err()).next();
+        DescribedPartition {
+            partition: partition.index,
+            leader: partition.leader,
+            leader_epoch: partition.leader_epoch,
+            replicas: partition.replicas.clone(),
+            in_sync: partition.in_sync.clone(),
+            offline: partition.offline.clone(),
+            start_offset: offset_in(starts, &key),
+            end_offset: offset_in(ends, &key),
+            error: error.map(Error::to_string),
+            compaction: None,
+            schedule: None,
+        }
+    };
+    DescribedTopic {
+        name: topic.name.to_string(),
+        id: topic.id.to_string(),
+        internal: topic.is_internal,
+        partitions: topic.partitions.iter().map(partition).collect(),
+        configs,
+    }
+}
+
+fn offset_in(
+    offsets: &PerPartition<Option<FoundOffset>>,
+    partition: &TopicPartition,
+) -> Option<i64> {
+    Some(offsets.get(partition)?.as_ref().ok()?.as_ref()?.offset)
+}
+
+fn print_description(topic: &DescribedTopic) -> Result<(), Failure> {
+    let count = topic.partitions.len();
+    print(&format!("topic {}  id {}  partitions {count}\n", topic.name, topic.id))?;
+    let ids = |ids: &[i32]| ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
+    let row = |p: &DescribedPartition| {
+        [
+            p.partition.to_string(),
+            shown(p.leader),
+            p.leader_epoch.to_string(),
+            ids(&p.replicas),
+            ids(&p.in_sync),
+            shown(p.start_offset),
+            shown(p.end_offset),
+        ]
+    };
+    let heading = ["PARTITION", "LEADER", "LEADER-EPOCH", "REPLICAS", "IN-SYNC", "START", "END"];
+    print_table(heading, &topic.partitions.iter().map(row).collect::<Vec<_>>())?;
+    for partition in &topic.partitions {
+        if let Some(error) = &partition.error {
+            complain(error);
+        }
+    }
+    print_compaction(topic)?;
+    let partitions = topic.partitions.iter();
+    let schedules = partitions.filter_map(|it| Some((it.partition, it.schedule.as_ref()?)));
+    schedule::print_statuses(&schedules.collect::<Vec<_>>())?;
+    if topic.configs.is_empty() {
+        return Ok(());
+    }
+    let row = |config: &DescribedConfig| {
+        let value = shown(config.value.as_ref());
+        let origin = if config.default { "default" } else { "topic" };
+        [config.name.clone(), value, origin.to_owned()]
+    };
+    print("\n")?;
+    print_table(["CONFIG", "VALUE", "FROM"], &topic.configs.iter().map(row).collect::<Vec<_>>())
+}
+
+fn print_compaction(topic: &DescribedTopic) -> Result<(), Failure> {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let row = |it: &DescribedPartition| {
+        let compaction = it.compaction.as_ref()?;
+        let age = compaction.time_ms.map(|at| (now.as_millis() as i64 - at).max(0) / 1000);
+        let last = age.map_or("never".to_owned(), |seconds| format!("{seconds} s ago"));
+        let dirty = format!("{} %", compaction.dirty_percent);
+        Some([it.partition.to_string(), compaction.end.to_string(), dirty, last])
+    };
+    let rows: Vec<_> = topic.partitions.iter().filter_map(row).collect();
+    if rows.is_empty() {
+        return Ok(());
+    }
+    print("\n")?;
+    print_table(["PARTITION", "COMPACTED-TO", "DIRTY", "LAST-RUN"], &rows)
+}
+
+async fn add_partitions(args: AddPartitionsArgs) -> Result<(), Failure> {
+    let admin = args.admin.admin().await?;
+    let total = match (args.to, args.num) {
+        (Some(total), _) => total,
+        (None, added) => {
+            let now = topic_names::find(admin.cluster(), &args.topic).await?.partitions.len();
+            let now = i32::try_from(now).unwrap_or(i32::MAX);
+            let too_many = || Failure::usage("the total number of partitions is too large");
+            now.checked_add(added.unwrap_or(0)).ok_or_else(too_many)?
+        }
+    };
+    let created = admin.create_partitions(&args.topic, total).await;
+    suggesting(admin.cluster(), &args.topic, created).await?;
+    let grown = Grown { topic: args.topic, partitions: total };
+    args.admin.show(&grown, |grown| {
+        print(&format!("topic {} now has {} partitions\n", grown.topic, grown.partitions))
+    })
+}
+
+#[derive(Serialize)]
+struct Grown {
+    topic: String,
+    partitions: i32,
+}
+
+/// Before which place records are deleted.
+fn trim_point(text: &str) -> Result<Start, Failure> {
+    match offset_argument::parse(text) {
+        // Kafka's own tool means the end by -1, others the last one.
+        Ok(Start::Beginning | Start::Last(_)) | Err(_) => {
+            let forms = time::FORMS;
+            Err(Failure::usage(format!(
+                "'{text}' is not a valid position: expected an offset, end, {forms}"
+            )))
+        }
+        Ok(point) => Ok(point),
+    }
+}
+
+async fn trim(args: TrimArgs) -> Result<(), Failure> {
+    let point = trim_point(&args.offset)?;
+    let admin = args.admin.admin().await?;
+    let topic = topic_names::find(admin.cluster(), &args.topic).await?;
+    let mut partitions = args.partition;
+    if partitions.is_empty() {
+        partitions.extend(topic.partitions.iter().map(|partition| partition.index));
+    }
+    let partitions: Vec<_> =
+        partitions.into_iter().map(|p| TopicPartition::new(topic.name.clone(), p)).collect();
+    let mut before = BTreeMap::new();
+    match point {
+        // The leader knows its end best.
+        Start::End => before.extend(partitions.into_iter().map(|partition| (partition, None))),
+        Start::Offset(offset) => {
+            let offset = i64::try_from(offset).unwrap_or(i64::MAX);
+            before.extend(partitions.into_iter().map(|partition| (partition, Some(offset))));
+        }
+        point => {
+            let points = partitions.into_iter().map(|partition| (partition, point)).collect();
+            let isolation = Isolation::ReadUncommitted;
+            let found = consumer::resolve(admin.cluster(), &points, isolation).await?;
+            before.extend(found.into_iter().map(|(partition, offset)| (partition, Some(offset))));
+        }
+    }
+    let trimmed =
+        admin.delete_records(before).await.into_iter().map(|(partition, result)| Trimmed {
+            partition: partition.partition,
+            start_offset: result.as_ref().ok().copied(),
+            error: result.err().map(|error| error.to_string()),
+        });
+    let trimmed: Vec<_> = trimmed.collect();
+    args.admin.show(&trimmed, |trimmed| {
+        let done = trimmed.iter().filter(|trimmed| trimmed.error.is_none());
+        let row = |t: &Trimmed| [t.partition.to_string(), shown(t.start_offset)];
+        let rows: Vec<_> = done.map(row).collect();
+        if rows.is_empty() { Ok(()) } else { print_table(["PARTITION", "START"], &rows) }
+    })?;
+    all_well(trimmed.into_iter().filter_map(|trimmed| trimmed.error))
+}
+
+#[derive(Serialize)]
+struct Trimmed {
+    partition: i32,
+    start_offset: Option<i64>,
+    error: Option<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn trim_point_is_an_offset_a_timestamp_or_the_end() {
+        assert_eq!(trim_point("42").unwrap(), Start::Offset(42));
+        assert_eq!(trim_point("end").unwrap(), Start::End);
+        assert_eq!(trim_point("@1700000000").unwrap(), Start::Timestamp(1_700_000_000_000));
+        for bad in ["", "-1", "@", "@-1", "@yesterday", "1.5", "beginning"] {
+            assert!(matches!(trim_point(bad), Err(Failure::Usage(_))), "{bad}");
+        }
+    }
+}

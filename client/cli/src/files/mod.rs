@@ -1,0 +1,5 @@
+//! Reading and writing configuration files.
+
+pub(crate) mod atomic_file;
+pub(crate) mod properties;
+pub(crate) mod toml_text;

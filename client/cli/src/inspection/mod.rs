@@ -1,0 +1,7 @@
+//! Queries of the cluster's state that several commands share.
+
+pub(crate) mod deadline;
+pub(crate) mod each_broker;
+pub(crate) mod retention;
+pub(crate) mod sizes;
+pub(crate) mod survey;

@@ -1,0 +1,85 @@
+//! A topic's retention limits before and after a change of its settings or of their defaults.
+
+use std::collections::BTreeMap;
+
+use synod_client_core::admin::ConfigChange;
+use synod_wire::messages::describe_configs::DescribeConfigsResourceResult as Described;
+
+/// The names that give a setting its value, from the highest precedence to the lowest, each with
+/// the factor of its unit. The first is the topic's own.
+type Names = &'static [(&'static str, i64)];
+
+const AGE: Names = &[
+    ("retention.ms", 1),
+    ("log.retention.ms", 1),
+    ("log.retention.minutes", 60_000),
+    ("log.retention.hours", 3_600_000),
+];
+const SIZE: Names = &[("retention.bytes", 1), ("log.retention.bytes", 1)];
+const POLICY: Names = &[("cleanup.policy", 1), ("log.cleanup.policy", 1)];
+pub(super) const SETTINGS: [Names; 3] = [AGE, SIZE, POLICY];
+
+/// DescribeConfigs leaves the built-in value of `retention.ms` out of its synonyms.
+const DEFAULT_AGE_MS: i64 = 7 * 86_400_000;
+
+/// Where a change is made, as the source in DescribeConfigs. A lower number takes precedence.
+#[derive(Clone, Copy)]
+pub(crate) enum Level {
+    Topic = 1,
+    Broker = 2,
+    Cluster = 3,
+}
+
+/// The limits that a change lowers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Limits {
+    pub(super) age_ms: Option<i64>,
+    pub(super) bytes: Option<i64>,
+}
+
+pub(super) fn affects_limits(change: &ConfigChange) -> bool {
+    let (ConfigChange::Set(name, _) | ConfigChange::Unset(name)) = change else { return false };
+    SETTINGS.into_iter().flatten().any(|it| it.0 == name)
+}
+
+/// `None` if the changes lower no limit of the described topic.
+pub(super) fn lowered(
+    topic: &[Described],
+    level: Level,
+    changes: &[ConfigChange],
+) -> Option<Limits> {
+    let synonyms = topic.iter().flat_map(|it| &it.synonyms);
+    let mut values: Values<'_> =
+        synonyms.filter_map(|it| Some(((&*it.name, it.source), it.value.as_deref()?))).collect();
+    let before = limits(&values);
+    for change in changes {
+        match change {
+            ConfigChange::Set(name, value) => values.insert((name, level as i8), value),
+            ConfigChange::Unset(name) => values.remove(&(name.as_str(), level as i8)),
+            ConfigChange::Append(..) | ConfigChange::Subtract(..) => None,
+        };
+    }
+    let after = limits(&values);
+    let lower = |old: Option<i64>, new: Option<i64>| new.filter(|_| old.is_none() || new < old);
+    let (age_ms, bytes) = (lower(before.age_ms, after.age_ms), lower(before.bytes, after.bytes));
+    age_ms.or(bytes).map(|_| Limits { age_ms, bytes })
+}
+
+/// Values by name and source.
+type Values<'a> = BTreeMap<(&'a str, i8), &'a str>;
+
+fn limits(values: &Values<'_>) -> Limits {
+    let effective = |names: Names| {
+        names.iter().find_map(|(name, factor)| {
+            values.iter().find(|(key, _)| key.0 == *name).map(|(_, value)| (value.trim(), *factor))
+        })
+    };
+    if effective(POLICY).is_some_and(|(policy, _)| !policy.contains("delete")) {
+        return Limits::default();
+    }
+    let limit = |names, default| {
+        let scaled = |(value, factor): (&str, i64)| value.parse::<i64>().ok()?.checked_mul(factor);
+        effective(names).map_or(default, scaled).filter(|it| *it >= 0)
+    };
+    Limits { age_ms: limit(AGE, Some(DEFAULT_AGE_MS)), bytes: limit(SIZE, None) }
+}

@@ -1,0 +1,6 @@
+//! Planning, starting and following partition reassignments.
+
+pub(crate) mod copying;
+pub(crate) mod placement;
+pub(crate) mod reassign;
+pub(crate) mod stuck;

@@ -1,0 +1,216 @@
+//! Splits standard input or a file into records.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Cursor, Read};
+use std::path::Path;
+
+use bytes::Bytes;
+use synod_security::encoding::{Encoding, MARKS, utf8_of_utf16};
+use tokio::sync::mpsc;
+
+use crate::terminal::output::Failure;
+
+/// Largest record that is read, in bytes.
+pub(crate) const MAX_RECORD_SIZE: usize = 16 << 20;
+
+/// Records read ahead of the producer.
+const READ_AHEAD: usize = 1024;
+
+/// Where records come from.
+pub(crate) struct Input {
+    reader: Box<dyn Read + Send>,
+    /// Bytes of it, if it is a file.
+    pub(crate) size: Option<u64>,
+}
+
+/// What ends a record.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Cut {
+    /// A line end as any system writes it. The input is text in the encoding that it is marked
+    /// with.
+    Line,
+    /// These bytes, at least one; all others are taken as they are.
+    At(Vec<u8>),
+}
+
+/// A piece of the input.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Piece {
+    pub(crate) bytes: Bytes,
+    /// Bytes that it took in the input, with what ended it.
+    pub(crate) size: u64,
+}
+
+impl Input {
+    /// The file, or standard input.
+    pub(crate) fn open(path: Option<&Path>) -> Result<Self, Failure> {
+        let Some(path) = path else {
+            return Ok(Self { reader: Box::new(io::stdin()), size: None });
+        };
+        let failed = |error| Failure::Failed(format!("cannot read {}: {error}", path.display()));
+        let file = File::open(path).map_err(failed)?;
+        let metadata = file.metadata().map_err(failed)?;
+        if metadata.is_dir() {
+            return Err(failed(io::ErrorKind::IsADirectory.into()));
+        }
+        let size = metadata.is_file().then_some(metadata.len());
+        Ok(Self { reader: Box::new(file), size })
+    }
+
+    /// Reads on a thread of its own, since reading standard input blocks. An error is the last
+    /// item.
+    pub(crate) fn read(self, cut: Cut) -> io::Result<mpsc::Receiver<io::Result<Piece>>> {
+        let (sender, receiver) = mpsc::channel(READ_AHEAD);
+        let work = move || {
+            let mut pieces = match Pieces::new(self.reader, cut) {
+                Ok(pieces) => pieces,
+                Err(error) => return drop(sender.blocking_send(Err(error))),
+            };
+            while let Some(piece) = pieces.next(MAX_RECORD_SIZE).transpose() {
+                let failed = piece.is_err();
+                // The other end is gone when the command ends early.
+                if sender.blocking_send(piece).is_err() || failed {
+                    return;
+                }
+            }
+        };
+        std::thread::Builder::new().name("input".into()).spawn(work)?;
+        Ok(receiver)
+    }
+}
+
+struct Pieces {
+    reader: BufReader<Box<dyn Read + Send>>,
+    encoding: Encoding,
+    cut: Cut,
+}
+
+impl Pieces {
+    fn new(mut input: Box<dyn Read + Send>, cut: Cut) -> io::Result<Self> {
+        let mut encoding = Encoding::Utf8;
+        if cut == Cut::Line {
+            // Byte by byte: a person who types a short line is not kept waiting for more.
+            let mut begin = Vec::new();
+            let may_be = |begin: &[u8]| {
+                MARKS.iter().any(|(mark, _)| mark.starts_with(begin) && mark.len() > begin.len())
+            };
+            while may_be(&begin) && input.by_ref().take(1).read_to_end(&mut begin)? == 1 {}
+            match MARKS.iter().find(|(mark, _)| *mark == begin) {
+                Some((_, marked)) => encoding = *marked,
+                None => input = Box::new(Cursor::new(begin).chain(input)),
+            }
+        }
+        Ok(Self { reader: BufReader::new(input), encoding, cut })
+    }
+
+    /// The next piece; `None` at the end. A last one needs no end of its own.
+    fn next(&mut self, max_size: usize) -> io::Result<Option<Piece>> {
+        let (end, step) = match (&self.cut, self.encoding) {
+            (Cut::At(delimiter), _) => (&delimiter[..], 1),
+            (Cut::Line, Encoding::Utf8) => (&b"\n"[..], 1),
+            (Cut::Line, Encoding::Utf16Le) => (&b"\n\0"[..], 2),
+            (Cut::Line, Encoding::Utf16Be) => (&b"\0\n"[..], 2),
+        };
+        let mut bytes = read_until(&mut self.reader, end, step, max_size)?;
+        if bytes.is_empty() {
+            return Ok(None);
+        }
+        let size = bytes.len() as u64;
+        if bytes.ends_with(end) {
+            bytes.truncate(bytes.len() - end.len());
+        }
+        if step == 2 {
+            bytes = utf8_of_utf16(&bytes, self.encoding)?.into_bytes();
+        }
+        if self.cut == Cut::Line && bytes.ends_with(b"\r") {
+            bytes.pop();
+        }
+        Ok(Some(Piece { bytes: bytes.into(), size }))
+    }
+}
+
+/// The bytes up to and with the next `end` that begins at a multiple of `step`, or to the end of
+/// the input.
+fn read_until(
+    reader: &mut impl BufRead,
+    end: &[u8],
+    step: usize,
+    max_size: usize,
+) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let last = end[end.len() - 1];
+    let limit = max_size + end.len();
+    loop {
+        let remaining = limit.saturating_sub(bytes.len());
+        let read = reader.by_ref().take(remaining as u64).read_until(last, &mut bytes)?;
+        let is_whole = bytes.ends_with(end) && bytes.len().is_multiple_of(step);
+        if is_whole || (read == 0 && remaining > 0) {
+            return Ok(bytes);
+        }
+        if bytes.len() >= limit {
+            let reason = format!("larger than {max_size} bytes");
+            return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pieces(input: &[u8], cut: &Cut) -> io::Result<Vec<String>> {
+        let reader: Box<dyn Read + Send> = Box::new(Cursor::new(input.to_vec()));
+        let mut pieces = Pieces::new(reader, cut.clone())?;
+        let mut found = Vec::new();
+        let mut size = 0;
+        while let Some(piece) = pieces.next(10)? {
+            found.push(String::from_utf8(piece.bytes.to_vec()).unwrap());
+            size += piece.size;
+        }
+        assert!(input.len() as u64 - size <= 3, "all but a mark");
+        Ok(found)
+    }
+
+    #[test]
+    fn lines_may_end_with_lf_or_crlf() {
+        let lines = |input: &str| pieces(input.as_bytes(), &Cut::Line).unwrap();
+        assert_eq!(lines("a\n\nb\n"), ["a", "", "b"]);
+        assert_eq!(lines("a\nb"), ["a", "b"]);
+        assert_eq!(lines("a\r\n\r\nb\r\n"), ["a", "", "b"]);
+        assert_eq!(lines("a\rb\r\r\n"), ["a\rb\r"]);
+        assert_eq!(lines(""), [""; 0]);
+        assert_eq!(lines("\n"), [""]);
+        assert_eq!(lines("0123456789\nx"), ["0123456789", "x"]);
+    }
+
+    #[test]
+    fn byte_order_mark_selects_the_encoding() {
+        let text = "\u{feff}aä\r\n\u{10a}😀\u{a00}\r\nb";
+        let expected = ["aä", "\u{10a}😀\u{a00}", "b"];
+        assert_eq!(pieces(text.as_bytes(), &Cut::Line).unwrap(), expected);
+        let units = |bytes: fn(u16) -> [u8; 2]| -> Vec<u8> {
+            text.encode_utf16().flat_map(bytes).collect()
+        };
+        let (little, big) = (units(u16::to_le_bytes), units(u16::to_be_bytes));
+        assert_eq!(pieces(&little, &Cut::Line).unwrap(), expected);
+        assert_eq!(pieces(&big, &Cut::Line).unwrap(), expected);
+        let error = pieces(&little[..little.len() - 1], &Cut::Line).unwrap_err();
+        assert!(error.to_string().contains("UTF-16"), "{error}");
+    }
+
+    #[test]
+    fn custom_delimiter_preserves_all_other_bytes() {
+        let cut = |input: &str, end: &str| {
+            pieces(input.as_bytes(), &Cut::At(end.as_bytes().to_vec())).unwrap()
+        };
+        assert_eq!(cut("a;b;;c;;", ";;"), ["a;b", "c"]);
+        assert_eq!(cut("\u{feff}a\r\nb\r\n", "\n"), ["\u{feff}a\r", "b\r"]);
+    }
+
+    #[test]
+    fn oversized_record_is_rejected_in_bounded_memory() {
+        let mut endless = BufReader::new(io::repeat(b'x'));
+        let error = read_until(&mut endless, b"\n", 1, 1 << 20).unwrap_err();
+        assert!(error.to_string().contains("larger than 1048576 bytes"), "{error}");
+    }
+}

@@ -1,0 +1,315 @@
+//! The results of commands that the web console renders. `--json` prints the same types, so the
+//! names and the order of their fields are part of the released output.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+use synod_client_core::admin::{
+    BrokerStatus, Outlook, QuotaEntity, ReplicaCompaction, ScheduleStatus,
+};
+
+/// A topic in `topic list`.
+#[derive(Debug, Serialize)]
+pub struct ListedTopic {
+    pub name: String,
+    pub partitions: usize,
+    pub replicas: usize,
+    pub internal: bool,
+    /// Bytes of one replica of each partition.
+    pub size: Option<u64>,
+}
+
+/// A topic in `topic describe`.
+#[derive(Debug, Serialize)]
+pub struct DescribedTopic {
+    pub name: String,
+    pub id: String,
+    pub internal: bool,
+    pub partitions: Vec<DescribedPartition>,
+    pub configs: Vec<DescribedConfig>,
+}
+
+/// A partition in `topic describe`.
+#[derive(Debug, Serialize)]
+pub struct DescribedPartition {
+    pub partition: i32,
+    pub leader: Option<i32>,
+    pub leader_epoch: i32,
+    pub replicas: Vec<i32>,
+    pub in_sync: Vec<i32>,
+    pub offline: Vec<i32>,
+    pub start_offset: Option<i64>,
+    pub end_offset: Option<i64>,
+    pub error: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compaction: Option<ReplicaCompaction>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<ScheduleStatus>,
+}
+
+/// A config in `topic describe`.
+#[derive(Debug, Serialize)]
+pub struct DescribedConfig {
+    pub name: String,
+    pub value: Option<String>,
+    pub default: bool,
+}
+
+/// A partition in `group reset` and `queue reset`.
+#[derive(Debug, Serialize)]
+pub struct ResetOffset {
+    pub topic: String,
+    pub partition: i32,
+    pub before: Option<i64>,
+    pub after: i64,
+}
+
+/// A queue in `queue list` and `queue describe`.
+#[derive(Debug, Serialize)]
+pub struct Queue {
+    pub group: String,
+    pub state: String,
+    pub coordinator: i32,
+    #[serde(flatten)]
+    pub counts: QueueCounts,
+    pub members: Vec<QueueMember>,
+    pub partitions: Vec<QueuePartition>,
+    /// The configs that the group sets; `None` in a list, and without the permission.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub configs: Option<BTreeMap<String, String>>,
+}
+
+/// Record counts by state. `None` means unknown, since Kafka reports only the lag.
+#[derive(Debug, Clone, Copy, Default, Serialize)]
+pub struct QueueCounts {
+    /// All unfinished records.
+    pub lag: Option<i64>,
+    pub waiting: Option<i64>,
+    pub in_flight: Option<i64>,
+    pub retrying: Option<i64>,
+    /// Dead letters that are not in their topic yet.
+    pub archiving: Option<i64>,
+    pub dead: Option<i64>,
+    pub oldest_seconds: Option<f64>,
+}
+
+/// A worker of a queue.
+#[derive(Debug, Serialize)]
+pub struct QueueMember {
+    pub id: String,
+    pub client_id: String,
+    pub host: String,
+    pub partitions: usize,
+}
+
+/// A partition of a queue.
+#[derive(Debug, Serialize)]
+pub struct QueuePartition {
+    pub topic: String,
+    pub partition: i32,
+    pub start_offset: Option<i64>,
+    pub end_offset: Option<i64>,
+    #[serde(flatten)]
+    pub counts: QueueCounts,
+    pub error: Option<String>,
+}
+
+/// The result of `queue redrive`.
+#[derive(Debug, Default, Serialize)]
+pub struct RedriveCounts {
+    pub moved: u64,
+    /// Dead letters whose record is gone, or of a topic that the queue does not have.
+    pub skipped: u64,
+}
+
+/// A transactional id in `transaction list`.
+#[derive(Debug, Serialize)]
+pub struct TransactionSummary {
+    pub id: String,
+    pub state: String,
+    pub producer_id: i64,
+    pub coordinator: i32,
+}
+
+/// A transaction in `transaction list --hanging`.
+#[derive(Debug, Serialize)]
+pub struct HangingSummary {
+    pub topic: String,
+    pub partition: i32,
+    pub producer_id: i64,
+    pub producer_epoch: i16,
+    pub first_offset: i64,
+}
+
+/// A broker in `cluster brokers`.
+#[derive(Debug, Serialize)]
+pub struct ListedBroker {
+    #[serde(flatten)]
+    pub status: BrokerStatus,
+    pub controller: bool,
+    /// Partitions that it holds and leads, the metadata group aside.
+    pub replicas: usize,
+    pub leads: usize,
+    pub error: Option<String>,
+}
+
+/// The result of `cluster health`.
+#[derive(Debug, Serialize)]
+pub struct Health {
+    pub healthy: bool,
+    pub brokers: usize,
+    pub partitions: usize,
+    /// One sentence for each cause.
+    pub problems: Vec<String>,
+    /// Brokers that are drained or in maintenance. They do not change the exit code.
+    pub warnings: Vec<String>,
+}
+
+/// The result of `cluster connections`.
+#[derive(Debug, Serialize)]
+pub struct Connections {
+    pub connections: Vec<Connection>,
+    pub skipped: Vec<Skipped>,
+}
+
+/// A connection of a Kafka client.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Connection {
+    #[serde(skip_deserializing)]
+    pub broker: i32,
+    /// Unique within one run of the broker.
+    pub id: u64,
+    pub listener: String,
+    pub tls: bool,
+    pub address: SocketAddr,
+    /// `None` until the client has authenticated.
+    pub principal: Option<String>,
+    pub client_id: Option<String>,
+    pub software: Option<String>,
+    pub age_ms: u64,
+    pub idle_ms: u64,
+    pub requests: u64,
+    pub received_bytes: u64,
+    pub sent_bytes: u64,
+}
+
+/// A broker that is missing from a result.
+#[derive(Debug, Serialize)]
+pub struct Skipped {
+    pub broker: i32,
+    pub reason: String,
+}
+
+/// The result of `cluster drain`, `cluster rebalance` and the other cluster operations.
+#[derive(Debug, Serialize)]
+pub struct OperationReport {
+    pub dry_run: bool,
+    #[serde(flatten)]
+    pub broker: Option<BrokerReplicas>,
+    #[serde(flatten)]
+    pub outlook: Outlook,
+}
+
+/// The replicas of the broker that an operation applies to.
+#[derive(Debug, Serialize)]
+pub struct BrokerReplicas {
+    pub broker: i32,
+    /// Replicas that it has.
+    pub replicas: usize,
+    /// Those of them that no other broker can take.
+    pub stuck: usize,
+}
+
+/// A partition in `cluster reassignments`.
+#[derive(Debug, Serialize)]
+pub struct ReassignmentProgress {
+    pub topic: String,
+    pub partition: i32,
+    pub replicas: Vec<i32>,
+    pub adding: Vec<i32>,
+    pub removing: Vec<i32>,
+    /// Records that the adding replica furthest behind lacks, where its leader tells.
+    pub records_left: Option<u64>,
+    /// Bytes that the adding replicas copy in all.
+    pub bytes: Option<u64>,
+    pub bytes_left: Option<u64>,
+    /// False: it is planned, and waits for its turn.
+    pub running: bool,
+    /// Why it cannot go on.
+    pub stuck: Option<String>,
+}
+
+/// A quota in `quota list`.
+#[derive(Debug, Serialize)]
+pub struct Quota {
+    pub entity: QuotaEntity,
+    pub key: String,
+    pub value: f64,
+}
+
+/// A lock or an election in `kv locks`.
+#[derive(Debug, Serialize)]
+pub struct Lock {
+    pub name: String,
+    pub holder: Contender,
+    /// In the order in which they will get the lock.
+    pub waiters: Vec<Contender>,
+}
+
+/// The holder of a lock, or a waiter.
+#[derive(Debug, Serialize)]
+pub struct Contender {
+    pub lease: String,
+    /// The revision that created its key, which is the holder's fencing token.
+    pub token: i64,
+    pub value: String,
+}
+
+/// The result of `kv get`. `count` includes the keys beyond the limit.
+#[derive(Debug, Serialize)]
+pub struct KeyListing {
+    pub count: i64,
+    pub keys: Vec<KeyEntry>,
+    pub revision: i64,
+}
+
+/// A version of a key. A key or value that is not UTF-8 is in its `_base64` field instead.
+#[derive(Debug, Serialize)]
+pub struct KeyEntry {
+    pub create_revision: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_base64: Option<String>,
+    pub lease: Option<String>,
+    pub mod_revision: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value_base64: Option<String>,
+    pub version: i64,
+}
+
+/// The result of `lease describe`. Times are in seconds.
+#[derive(Debug, Serialize)]
+pub struct DescribedLease {
+    pub id: String,
+    pub keys: Vec<String>,
+    pub left: i64,
+    pub ttl: i64,
+}
+
+/// A user in `user list`.
+#[derive(Debug, Serialize)]
+pub struct ListedUser {
+    pub credentials: Vec<Credential>,
+    pub name: String,
+}
+
+/// The parameters of a user's SCRAM credential.
+#[derive(Debug, Serialize)]
+pub struct Credential {
+    pub iterations: i32,
+    pub mechanism: &'static str,
+}

@@ -1,0 +1,10 @@
+//! A command's interaction with its user: output, prompts, progress bars and signals.
+
+pub(crate) mod each;
+pub(crate) mod embedded;
+pub(crate) mod output;
+#[doc(hidden)]
+pub mod progress;
+pub(crate) mod prompt;
+pub(crate) mod stop;
+pub(crate) mod watch;

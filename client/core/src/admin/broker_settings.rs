@@ -1,0 +1,73 @@
+//! Broker settings with their descriptions, and the settings that apply to all brokers.
+
+use synod_wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
+};
+use synod_wire::messages::incremental_alter_configs::{
+    AlterConfigsResource, IncrementalAlterConfigsRequest,
+};
+
+use super::configs::{alterable, entry};
+use super::topics::moved;
+use super::{Admin, ConfigChange, ConfigEntry, answered, only};
+use crate::Error;
+
+/// The resource type of a broker. With an empty name, it stands for all brokers.
+const BROKER: i8 = 4;
+
+#[derive(Debug)]
+#[doc(hidden)]
+pub struct BrokerSetting {
+    pub entry: ConfigEntry,
+    pub description: String,
+}
+
+impl BrokerSetting {
+    /// Whether Synod stores the setting only for the sake of Kafka's tools.
+    #[doc(hidden)]
+    pub fn is_ignored(&self) -> bool {
+        self.description.starts_with("Ignored.")
+    }
+}
+
+impl Admin {
+    /// All settings of one broker. The request is not retried.
+    #[doc(hidden)]
+    pub async fn broker_settings(&self, id: i32) -> Result<Vec<BrokerSetting>, Error> {
+        let request = DescribeConfigsRequest {
+            resources: vec![DescribeConfigsResource {
+                resource_type: BROKER,
+                resource_name: id.to_string().into(),
+                configuration_keys: None,
+            }],
+            include_documentation: true,
+            ..DescribeConfigsRequest::default()
+        };
+        let response = self.cluster.broker(id).await?.send(&request).await?;
+        let result = only(response.results, "cluster")?;
+        answered("cluster", result.error_code, &result.error_message)?;
+        let setting = |it: DescribeConfigsResourceResult| BrokerSetting {
+            description: it.documentation.as_deref().unwrap_or_default().to_owned(),
+            entry: entry(it),
+        };
+        Ok(result.configs.into_iter().map(setting).collect())
+    }
+
+    /// As [`Admin::alter_config`], for all brokers.
+    #[doc(hidden)]
+    pub async fn alter_cluster_config(
+        &self,
+        changes: &[ConfigChange],
+        validate_only: bool,
+    ) -> Result<(), Error> {
+        let configs = changes.iter().map(alterable).collect();
+        let resource =
+            AlterConfigsResource { resource_type: BROKER, configs, ..Default::default() };
+        let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only };
+        let response = self.change(&request, |response| {
+            response.responses.iter().try_for_each(|it| moved(it.error_code, || "cluster".into()))
+        });
+        let result = only(response.await?.responses, "cluster")?;
+        answered("cluster", result.error_code, &result.error_message)
+    }
+}
