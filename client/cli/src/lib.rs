@@ -29,7 +29,8 @@ use commands::{
 };
 use terminal::output;
 
-pub use access::connect::{AdminArgs, Connect};
+pub use access::admin_args::AdminArgs;
+pub use access::connect::Connect;
 pub use access::{Access, config_from_file};
 pub use arguments::schedule::ScheduleArgs;
 #[doc(hidden)]
@@ -43,7 +44,7 @@ pub use commands::cluster::ClusterCommand;
 pub use commands::cluster::config::OtherSettings;
 pub use commands::consume::{ConsumeArgs, GroupProtocol, Isolation};
 pub use commands::diagnostics::{Diagnostic, DiagnosticsArgs};
-pub use commands::doctor::DoctorArgs;
+pub use commands::doctor::args::DoctorArgs;
 pub use commands::group::args::GroupCommand;
 pub use commands::kv::{KvCommand, LeaseCommand, LockArgs, StoreArgs, StoreCommand};
 pub use commands::mirror::MirrorCommand;

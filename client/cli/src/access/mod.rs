@@ -1,6 +1,7 @@
 //! A command's connection and credential settings, from flags, environment variables, profiles and
 //! Kafka properties files.
 
+pub(crate) mod admin_args;
 pub(crate) mod connect;
 pub(crate) mod http;
 pub(crate) mod profiles;

@@ -9,7 +9,7 @@ use synod_client_core::Error;
 use synod_client_core::admin::Admin;
 use synod_wire::security::Escaped;
 
-use crate::access::connect::AdminArgs;
+use crate::access::admin_args::AdminArgs;
 
 /// How long the person at the keyboard waits for a cluster that does not answer.
 const TIMEOUT: Duration = Duration::from_secs(1);

@@ -1,10 +1,10 @@
-//! The commands and flags that a [`CommandLine`] may use.
+//! The commands and flags that a [`CommandLine`](super::CommandLine) may use.
 
 use clap::builder::Resettable;
 use clap::{Arg, ArgAction, Command, FromArgMatches, Subcommand};
 use futures_util::future::{FutureExt, LocalBoxFuture};
 
-use super::{CommandError, CommandLine, ErrorKind};
+use super::error::{CommandError, ErrorKind};
 use crate::commands::acl::{self, AclCommand};
 use crate::commands::cluster::{self, ClusterCommand};
 use crate::commands::group::args::GroupCommand;
@@ -123,14 +123,17 @@ fn is_allowed(arg: &Arg) -> bool {
 }
 
 /// Checks a command line, and returns the future that runs it.
-pub(super) fn parse(line: &CommandLine) -> Result<Run, CommandError> {
+pub(super) fn parse(
+    name: &str,
+    flags: &[(String, Option<String>)],
+    args: &[String],
+) -> Result<Run, CommandError> {
     let invalid = |message: String| CommandError::new(ErrorKind::Invalid, message);
-    let name = &line.name;
     let command =
         definition(name).ok_or_else(|| invalid(format!("synod {name} is not available here")))?;
     let mut words: Vec<String> = name.split(' ').map(str::to_owned).collect();
     words.push("--json".into());
-    for (flag, value) in &line.flags {
+    for (flag, value) in flags {
         let arg = command.get_arguments().find(|it| it.get_long() == Some(flag) && is_allowed(it));
         let arg =
             arg.ok_or_else(|| invalid(format!("synod {name} does not take --{flag} here")))?;
@@ -142,7 +145,7 @@ pub(super) fn parse(line: &CommandLine) -> Result<Run, CommandError> {
         });
     }
     words.push("--".into());
-    words.extend(line.args.iter().cloned());
+    words.extend(args.iter().cloned());
     // The parser gets only this command, below its parents.
     let parents = name.rsplit(' ').skip(1).chain(["synod"]);
     let root =
@@ -161,7 +164,7 @@ fn static_word(word: &str) -> &'static str {
     words.find(|it| *it == word).unwrap_or("synod")
 }
 
-/// The help of a command that a [`CommandLine`] can run.
+/// The help of a command that a [`CommandLine`](super::CommandLine) can run.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct CommandHelp {
@@ -212,6 +215,11 @@ impl CommandHelp {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::CommandLine;
+
+    fn parse(line: &CommandLine) -> Result<Run, CommandError> {
+        super::parse(&line.name, &line.flags, &line.args)
+    }
 
     fn error(line: CommandLine) -> String {
         parse(&line).err().expect("an error").message

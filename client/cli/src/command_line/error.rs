@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use synod_client_core::Error;
 
-use super::CommandOutput;
+use super::output::CommandOutput;
 use crate::terminal::output::Failure;
 
 /// A failed [`CommandLine`](super::CommandLine).

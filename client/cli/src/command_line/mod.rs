@@ -2,12 +2,11 @@
 
 mod catalog;
 mod error;
+mod output;
 
 use std::fmt::{self, Display};
-use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::Value;
 use synod_client_core::admin::Admin;
 use synod_wire::security::Escaped;
 use tokio::runtime::Handle;
@@ -15,9 +14,10 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
 use crate::terminal::embedded;
-use crate::terminal::output::{Captured, Report, capture};
+use crate::terminal::output::{Captured, capture};
 pub use catalog::{CommandHelp, Effect, Parameter};
 pub use error::{CommandError, ErrorKind};
+pub use output::CommandOutput;
 
 /// Longest time that a command may run.
 const TIME_LIMIT: Duration = Duration::from_secs(60);
@@ -43,30 +43,6 @@ pub struct CommandLine {
     args: Vec<String>,
     flags: Vec<(String, Option<String>)>,
     input: String,
-}
-
-/// What a command printed with `--json`.
-#[derive(Debug, Clone, Default)]
-#[non_exhaustive]
-pub struct CommandOutput {
-    /// Its standard output.
-    pub text: String,
-    /// The lines of its standard error.
-    pub warnings: Vec<String>,
-    report: Option<Report>,
-}
-
-impl CommandOutput {
-    /// The parsed output; null if there is none.
-    pub fn json(&self) -> Value {
-        serde_json::from_str(&self.text).unwrap_or_default()
-    }
-
-    /// The value that the command printed, if it reports a `T`.
-    #[doc(hidden)]
-    pub fn report<T: Send + Sync + 'static>(&self) -> Option<Arc<T>> {
-        self.report.clone()?.downcast().ok()
-    }
 }
 
 impl CommandLine {
@@ -144,7 +120,11 @@ impl CommandLine {
     }
 
     async fn run_here(&self, admin: Admin) -> Result<CommandOutput, CommandError> {
-        let run = embedded::scope(admin, self.input.clone(), catalog::parse(self)?);
+        let run = embedded::scope(
+            admin,
+            self.input.clone(),
+            catalog::parse(&self.name, &self.flags, &self.args)?,
+        );
         let (result, Captured { output, errors, report }) = capture(timeout(TIME_LIMIT, run)).await;
         let output = CommandOutput { text: output, warnings: errors, report };
         let error = match result {

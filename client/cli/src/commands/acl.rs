@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use clap::{Args, Subcommand};
 use synod_wire::security::{Acl, CLUSTER_NAME, Operation, PatternType, Permission, ResourceType};
 
-use crate::access::connect::AdminArgs;
+use crate::access::admin_args::AdminArgs;
 use crate::arguments::{complete, principal};
 use crate::terminal::output::{Failure, print_table};
 use crate::terminal::prompt;

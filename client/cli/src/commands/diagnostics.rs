@@ -9,12 +9,12 @@ use synod_client_core::admin::Admin;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::cluster::{self, ClusterCommand, config, connections};
-use super::doctor::{self, DoctorArgs};
+use super::doctor::args::DoctorArgs;
 use super::group::args::GroupCommand;
 use super::topic::args::TopicCommand;
 use super::transaction::{self, TransactionCommand};
-use super::{group, reassignments, topic};
-use crate::access::connect::AdminArgs;
+use super::{doctor, group, reassignments, topic};
+use crate::access::admin_args::AdminArgs;
 use crate::terminal::output::{Captured, Failure, capture};
 
 /// Topics or groups that are described at the same time.
@@ -123,9 +123,9 @@ fn commands(admin: &AdminArgs) -> Vec<(&'static str, Run<'_>)> {
     let list = TransactionCommand::List;
     vec![
         ("info", run!(cluster::run, ClusterCommand::Info, cluster::InfoArgs)),
-        ("health", run!(cluster::run, ClusterCommand::Health, cluster::HealthArgs)),
-        ("brokers", run!(cluster::run, ClusterCommand::Brokers, cluster::BrokersArgs)),
-        ("paxos", run!(cluster::run, ClusterCommand::Paxos, cluster::PaxosArgs)),
+        ("health", run!(cluster::run, ClusterCommand::Health, cluster::health::HealthArgs)),
+        ("brokers", run!(cluster::run, ClusterCommand::Brokers, cluster::quorum::BrokersArgs)),
+        ("paxos", run!(cluster::run, ClusterCommand::Paxos, cluster::quorum::PaxosArgs)),
         ("reassignments", run!(cluster::run, ClusterCommand::Moves, reassignments::MovesArgs)),
         (
             "connections",

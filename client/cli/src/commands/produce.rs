@@ -3,13 +3,10 @@
 use std::collections::VecDeque;
 use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use clap::Args;
-use synod_client_core::producer::{
-    Acks, Delivery, Producer, ProducerConfig, ProducerRecord, Receipt,
-};
+use synod_client_core::producer::{Acks, Delivery, Producer, ProducerConfig, Receipt};
 use tokio::sync::mpsc;
 
 use crate::access::Access;
@@ -20,6 +17,7 @@ use crate::arguments::topic_names::{suggestion, warn_if_mistyped};
 use crate::records::format::unescape;
 use crate::records::input::{Cut, Input, MAX_RECORD_SIZE, Piece};
 use crate::records::json::{self, Given};
+use crate::records::shape::{Form, Shape};
 use crate::terminal::output::Failure;
 use crate::terminal::progress::Progress;
 use crate::terminal::stop;
@@ -98,7 +96,7 @@ pub struct ProduceArgs {
 }
 
 pub(crate) async fn run(args: ProduceArgs) -> Result<(), Failure> {
-    let mut shape = Shape::new(&args)?;
+    let mut shape = shape(&args)?;
     let cut = cut(&args)?;
     let config = producer_config(&args)?;
     let input = Input::open(args.file.as_deref())?;
@@ -316,132 +314,33 @@ fn producer_config(args: &ProduceArgs) -> Result<ProducerConfig, Failure> {
         .delivery_timeout(args.connect.timeout))
 }
 
-/// What a piece of the input holds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Form {
-    /// Values, perhaps with keys.
-    Plain,
-    /// What `consume --json` prints.
-    Json,
-}
-
-/// How a piece of the input becomes a record.
-#[derive(Default)]
-pub(crate) struct Shape {
-    /// `None`: the first piece shows it.
-    form: Option<Form>,
-    topic: Arc<str>,
-    partition: Option<i32>,
-    /// For records with neither a partition nor a key.
-    keyless_partition: Option<i32>,
-    key: Option<Bytes>,
-    key_delimiter: Option<Vec<u8>>,
-    headers: Vec<(String, Option<Bytes>)>,
-    empty_is_null: bool,
-}
-
-impl Shape {
-    fn new(args: &ProduceArgs) -> Result<Self, Failure> {
-        let topic = args.topic.as_deref().or(args.topic_option.as_deref());
-        let key_delimiter = args.key_delimiter.as_deref().map(unescape).transpose();
-        let key_delimiter = key_delimiter.map_err(Failure::usage)?;
-        if key_delimiter.as_ref().is_some_and(Vec::is_empty) {
-            return Err(Failure::usage("the key delimiter must not be empty"));
-        }
-        let header = |text: &String| match text.split_once('=') {
-            Some((name, value)) => (name.to_owned(), Some(Bytes::from(value.to_owned()))),
-            None => (text.clone(), None),
-        };
-        let may_be_json = args.json && args.delimiter == LINE_END && key_delimiter.is_none();
-        Ok(Self {
-            form: (!may_be_json).then_some(Form::Plain),
-            topic: topic.unwrap_or_default().into(),
-            partition: args.partition,
-            keyless_partition: None,
-            key: args.key.clone().map(Bytes::from),
-            key_delimiter,
-            headers: args.header.iter().map(header).chain(args.schedule.headers()).collect(),
-            empty_is_null: args.null,
-        })
+fn shape(args: &ProduceArgs) -> Result<Shape, Failure> {
+    let topic = args.topic.as_deref().or(args.topic_option.as_deref());
+    let key_delimiter = args.key_delimiter.as_deref().map(unescape).transpose();
+    let key_delimiter = key_delimiter.map_err(Failure::usage)?;
+    if key_delimiter.as_ref().is_some_and(Vec::is_empty) {
+        return Err(Failure::usage("the key delimiter must not be empty"));
     }
-
-    /// The shape of `produce --json` with no other option but `--partition`.
-    pub(crate) fn json_lines(topic: Arc<str>, partition: Option<i32>) -> Self {
-        Self { topic, partition, ..Self::default() }
-    }
-
-    /// `None`: an empty line between records in JSON.
-    pub(crate) fn record(&mut self, piece: Bytes) -> Result<Option<ProducerRecord>, String> {
-        let form = match self.form {
-            Some(form) => form,
-            None if json::is_record(&piece)? => Form::Json,
-            None => Form::Plain,
-        };
-        self.form = Some(form);
-        let given = match form {
-            Form::Plain => self.plain(piece),
-            Form::Json if piece.trim_ascii().is_empty() => return Ok(None),
-            Form::Json => json::parse_record(&piece)?,
-        };
-        Ok(Some(self.build(given)))
-    }
-
-    fn build(&self, given: Given) -> ProducerRecord {
-        let mut partition = match self.partition {
-            None => given.partition,
-            // kcat's word for "any" is -1.
-            Some(partition) => Some(partition).filter(|&partition| partition >= 0),
-        };
-        let mut record = ProducerRecord::new(self.topic.clone());
-        match given.key.or_else(|| self.key.clone()) {
-            Some(key) => record = record.key(key),
-            None => partition = partition.or(self.keyless_partition),
-        }
-        if let Some(value) = given.value {
-            record = record.value(value);
-        }
-        if let Some(partition) = partition {
-            record = record.partition(partition);
-        }
-        // Records without a timestamp have -1, and so have their copies.
-        if let Some(timestamp) = given.timestamp.filter(|&timestamp| timestamp >= -1) {
-            record = record.timestamp(timestamp);
-        }
-        for (name, value) in given.headers.iter().chain(&self.headers) {
-            record = record.header(name, value.clone());
-        }
-        record
-    }
-
-    fn plain(&self, piece: Bytes) -> Given {
-        let (key, value) = match self.key_delimiter.as_deref().and_then(|d| split(&piece, d)) {
-            Some((key, value)) => (Some(key), value),
-            None => (None, piece),
-        };
-        let is_given = |bytes: &Bytes| !(self.empty_is_null && bytes.is_empty());
-        let (key, value) = (key.filter(is_given), Some(value).filter(is_given));
-        Given { key, value, ..Given::default() }
-    }
-}
-
-/// What lies before and after the first `delimiter`.
-fn split(line: &Bytes, delimiter: &[u8]) -> Option<(Bytes, Bytes)> {
-    let at = line.windows(delimiter.len()).position(|window| window == delimiter)?;
-    Some((line.slice(..at), line.slice(at + delimiter.len()..)))
+    let header = |text: &String| match text.split_once('=') {
+        Some((name, value)) => (name.to_owned(), Some(Bytes::from(value.to_owned()))),
+        None => (text.clone(), None),
+    };
+    let may_be_json = args.json && args.delimiter == LINE_END && key_delimiter.is_none();
+    Ok(Shape {
+        form: (!may_be_json).then_some(Form::Plain),
+        topic: topic.unwrap_or_default().into(),
+        partition: args.partition,
+        keyless_partition: None,
+        key: args.key.clone().map(Bytes::from),
+        key_delimiter,
+        headers: args.header.iter().map(header).chain(args.schedule.headers()).collect(),
+        empty_is_null: args.null,
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_line_splits_at_the_first_key_delimiter() {
-        let line = Bytes::from_static(b"k::v::w");
-        let (key, value) = split(&line, b"::").unwrap();
-        assert_eq!((&key[..], &value[..]), (&b"k"[..], &b"v::w"[..]));
-        assert!(split(&line, b"=").is_none());
-        assert!(split(&Bytes::new(), b"=").is_none());
-    }
 
     #[test]
     fn failure_reports_the_line_to_resume_from() {

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use synod_client_core::admin::{Admin, QuotaEntity};
 use synod_wire::size::split_unit;
 
-use crate::access::connect::AdminArgs;
+use crate::access::admin_args::AdminArgs;
 use crate::arguments::principal;
 use crate::reports::Quota;
 use crate::terminal::output::{Failure, print_table};

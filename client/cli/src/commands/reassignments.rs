@@ -8,13 +8,14 @@ use serde::Serialize;
 use synod_client_core::admin::{Admin, ClusterOperation, Outlook, PlannedMove, Reassignment};
 use synod_client_core::cluster::TopicPartition;
 
-use super::cluster::bytes;
-use crate::access::connect::{AdminArgs, parse_timeout};
+use crate::access::admin_args::AdminArgs;
+use crate::access::connect::parse_timeout;
 use crate::arguments::{complete, topic_names};
 use crate::reassignment::copying::{Copied, follow, ids};
 use crate::reassignment::reassign;
 use crate::reassignment::stuck::explain;
 use crate::reports::ReassignmentProgress;
+use crate::terminal::amounts::bytes;
 use crate::terminal::output::{Failure, print, print_table};
 
 /// Arguments of `topic move`.

@@ -8,7 +8,7 @@ use synod_client_core::admin::{HangingTransaction, TransactionDescription};
 use synod_client_core::cluster::TopicPartition;
 use synod_wire::security::Escaped;
 
-use crate::access::connect::AdminArgs;
+use crate::access::admin_args::AdminArgs;
 use crate::arguments::topic_names;
 use crate::reports::{HangingSummary, TransactionSummary};
 use crate::terminal::output::{Failure, print, print_table, shown};

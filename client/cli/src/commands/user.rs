@@ -12,7 +12,7 @@ use synod_client_core::security::{random, scram};
 use synod_wire::ErrorCode;
 use synod_wire::security::{Escaped, ScramCredential, ScramMechanism};
 
-use crate::access::connect::AdminArgs;
+use crate::access::admin_args::AdminArgs;
 use crate::access::settings::{Source, secret};
 use crate::files::atomic_file::replace_file;
 use crate::reports::{Credential, ListedUser};

@@ -7,9 +7,9 @@ use synod_client_core::admin::{Admin, ClusterOperation, Outlook, PlannedMove};
 use tokio::time::Instant;
 
 use super::stuck::explain;
-use crate::commands::cluster::bytes;
 use crate::inspection::deadline::Deadline;
 use crate::inspection::sizes::Sizes;
+use crate::terminal::amounts::bytes;
 use crate::terminal::output::{Failure, complain};
 use crate::terminal::progress::Progress;
 

@@ -9,6 +9,7 @@ pub(crate) mod json;
 mod json_path;
 mod json_text;
 mod registry;
+pub(crate) mod shape;
 
 use std::io;
 use std::sync::Arc;
@@ -18,7 +19,6 @@ use synod_client_core::consumer::{ConsumerRecord, Start};
 use synod_client_core::producer::{ProducerRecord, Receipt};
 
 use crate::arguments::offset_argument;
-use crate::commands::produce;
 
 pub use filter::Filter;
 pub use json_text::indent;
@@ -42,7 +42,7 @@ pub fn parse_lines(
     input: &Bytes,
     max_lines: usize,
 ) -> Result<Vec<(usize, ProducerRecord)>, String> {
-    let mut shape = produce::Shape::json_lines(topic, partition);
+    let mut shape = shape::Shape::json_lines(topic, partition);
     let text = input.strip_prefix("\u{feff}".as_bytes()).unwrap_or(input);
     let mut lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
     // Records below a title or a comment would be written as plain values.

@@ -42,3 +42,16 @@ fn unseen(question: &str) -> io::Result<String> {
     tcsetattr(&stdin, OptionalActions::Now, &usual)?;
     read.map(|_| line)
 }
+
+/// Asks the user unless the command line has `--yes`, or the caller has asked.
+pub(crate) fn confirm(is_confirmed: bool, consequence: &str) -> Result<(), Failure> {
+    if is_confirmed || super::embedded::is_active() {
+        Ok(())
+    } else if !is_possible() {
+        Err(Failure::usage(format!("{consequence} Pass --yes to do that.")))
+    } else if is_agreed(&format!("{consequence} Continue?"))? {
+        Ok(())
+    } else {
+        Err(Failure::failed("nothing was changed"))
+    }
+}

@@ -12,10 +12,11 @@ use synod_client_core::admin::Admin;
 use synod_wire::messages::operate_cluster::OperateClusterRequest;
 use synod_wire::{ApiKey, ErrorCode};
 
-use super::bytes;
-use crate::access::connect::{AdminArgs, parse_timeout};
+use crate::access::admin_args::AdminArgs;
+use crate::access::connect::parse_timeout;
 use crate::inspection::each_broker;
 use crate::reports::{Connection, Connections};
+use crate::terminal::amounts::{bytes, duration};
 use crate::terminal::output::{Failure, print_table, publish, shown};
 
 /// Arguments of `cluster connections`.
@@ -181,25 +182,4 @@ fn print_listing(listing: &Connections) -> Result<(), Failure> {
         "SENT",
     ];
     print_table(heading, &listing.connections.iter().map(row).collect::<Vec<_>>())
-}
-
-/// A duration in its two largest units, such as `3h07m`.
-pub(crate) fn duration(ms: u64) -> String {
-    match ms / 1000 {
-        seconds @ ..60 => format!("{seconds}s"),
-        seconds @ 60..3600 => format!("{}m{:02}s", seconds / 60, seconds % 60),
-        seconds @ 3600..86_400 => format!("{}h{:02}m", seconds / 3600, seconds / 60 % 60),
-        seconds => format!("{}d{:02}h", seconds / 86_400, seconds / 3600 % 24),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_duration_is_shown_in_its_two_largest_units() {
-        let shown = [999, 59_999, 61_000, 11_220_000, 183_600_000].map(duration);
-        assert_eq!(shown, ["0s", "59s", "1m01s", "3h07m", "2d03h"]);
-    }
 }

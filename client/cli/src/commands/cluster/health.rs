@@ -1,12 +1,41 @@
 //! `synod cluster health`
 
+use clap::Args;
+
 use std::time::Duration;
 
-use super::HealthArgs;
+use crate::access::admin_args::AdminArgs;
+use crate::access::connect::parse_timeout;
 use crate::inspection::deadline::Deadline;
 use crate::inspection::survey::{Problem, Survey};
 use crate::reports::Health;
 use crate::terminal::output::{Failure, complain, print};
+
+/// Arguments of `cluster health`.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Example of a rolling restart:
+  for host in a b c; do
+    ssh $host systemctl restart synod
+    synod cluster health --wait || break
+  done
+
+The exit code is 0 if the cluster is healthy and 1 otherwise. Each cause is
+reported once.")]
+pub struct HealthArgs {
+    /// Wait until the cluster is healthy, for at most SECONDS (300 if omitted)
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "300",
+        value_parser = parse_timeout
+    )]
+    pub wait: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
+}
 
 /// Succeeds only when every broker answers where it says it is, every partition has a leader, and
 /// every replica is there, intact, and in sync.

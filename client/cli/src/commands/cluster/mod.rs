@@ -7,19 +7,20 @@ pub(crate) mod operate;
 pub(crate) mod quorum;
 pub(crate) mod recover;
 
-use std::time::Duration;
-
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use synod_client_core::admin::{ClusterOperation as Operation, LogDir};
 
 use super::reassignments::{self, MovesArgs};
-use crate::access::connect::{AdminArgs, parse_timeout};
+use crate::access::admin_args::AdminArgs;
+use crate::terminal::amounts::bytes;
 use crate::terminal::output::{Failure, print, print_table, shown};
-use config::{self, ClusterConfigArgs};
-use connections::{self, ConnectionsArgs};
-use operate::{self, BrokerArgs, MaintenanceArgs, OperateArgs, VoterArgs, on_broker};
-use recover::{self, RecoverArgs};
+use config::ClusterConfigArgs;
+use connections::ConnectionsArgs;
+use health::HealthArgs;
+use operate::{BrokerArgs, MaintenanceArgs, OperateArgs, VoterArgs, on_broker};
+use quorum::{BrokersArgs, PaxosArgs};
+use recover::RecoverArgs;
 
 /// What to ask the cluster.
 #[derive(Debug, Subcommand)]
@@ -59,48 +60,6 @@ pub enum ClusterCommand {
     Config(ClusterConfigArgs),
     /// List the connections of Kafka clients to all brokers
     Connections(ConnectionsArgs),
-}
-
-/// Arguments of `cluster health`.
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Example of a rolling restart:
-  for host in a b c; do
-    ssh $host systemctl restart synod
-    synod cluster health --wait || break
-  done
-
-The exit code is 0 if the cluster is healthy and 1 otherwise. Each cause is
-reported once.")]
-pub struct HealthArgs {
-    /// Wait until the cluster is healthy, for at most SECONDS (300 if omitted)
-    #[arg(
-        long,
-        value_name = "SECONDS",
-        num_args = 0..=1,
-        require_equals = true,
-        default_missing_value = "300",
-        value_parser = parse_timeout
-    )]
-    pub wait: Option<Duration>,
-    #[command(flatten)]
-    pub(crate) admin: AdminArgs,
-}
-
-/// Arguments of `cluster brokers`.
-#[derive(Debug, Args)]
-pub struct BrokersArgs {
-    #[command(flatten)]
-    pub(crate) admin: AdminArgs,
-}
-
-/// Arguments of `cluster paxos`.
-#[derive(Debug, Args)]
-pub struct PaxosArgs {
-    /// Show only this topic; the metadata log is __cluster_metadata
-    pub topic: Option<String>,
-    #[command(flatten)]
-    pub(crate) admin: AdminArgs,
 }
 
 /// Arguments of `cluster info`.
@@ -211,30 +170,4 @@ fn print_info(info: &Info) -> Result<(), Failure> {
     };
     let heading = ["BROKER", "ADDRESS", "RACK", "REPLICAS", "SIZE", "FREE", "STATE"];
     print_table(heading, &info.brokers.iter().map(row).collect::<Vec<_>>())
-}
-
-/// A size for people.
-pub(crate) fn bytes(size: Option<u64>) -> String {
-    const UNITS: [&str; 6] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
-    let Some(size) = size else { return "-".into() };
-    let mut unit = 0;
-    let mut rest = size as f64;
-    while rest >= 1024.0 && unit + 1 < UNITS.len() {
-        rest /= 1024.0;
-        unit += 1;
-    }
-    if unit == 0 { format!("{size} B") } else { format!("{rest:.1} {}", UNITS[unit]) }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn sizes_are_formatted_with_binary_units() {
-        assert_eq!(bytes(None), "-");
-        assert_eq!(bytes(Some(1023)), "1023 B");
-        assert_eq!(bytes(Some(1536)), "1.5 KiB");
-        assert_eq!(bytes(Some(u64::MAX)), "16384.0 PiB");
-    }
 }

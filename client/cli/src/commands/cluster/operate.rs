@@ -10,11 +10,12 @@ use clap::Args;
 use synod_client_core::admin::{Admin, ClusterOperation as Operation, Outlook, ReplicaFault};
 use synod_wire::ErrorCode;
 
-use super::bytes;
-use crate::access::connect::{AdminArgs, parse_timeout};
+use crate::access::admin_args::AdminArgs;
+use crate::access::connect::parse_timeout;
 use crate::inspection::deadline::Deadline;
 use crate::reassignment::copying::{self, ids};
 use crate::reports::{BrokerReplicas, OperationReport};
+use crate::terminal::amounts::bytes;
 use crate::terminal::output::{Failure, print, print_table, shown};
 
 /// How long `remove` waits unless it is told.

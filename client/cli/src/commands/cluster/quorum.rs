@@ -2,15 +2,32 @@
 
 use std::collections::BTreeMap;
 
+use clap::Args;
 use serde::Serialize;
 use synod_client_core::admin::{Admin, BrokerStatus, ReplicaRole, ReplicaStatus};
 use synod_client_core::cluster::TopicPartition;
 
-use super::{BrokersArgs, PaxosArgs};
+use crate::access::admin_args::AdminArgs;
 use crate::arguments::topic_names::did_you_mean;
 use crate::inspection::survey::METADATA_TOPIC;
 use crate::reports::ListedBroker;
 use crate::terminal::output::{Failure, complain, print_json, print_table, shown};
+
+/// Arguments of `cluster brokers`.
+#[derive(Debug, Args)]
+pub struct BrokersArgs {
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
+}
+
+/// Arguments of `cluster paxos`.
+#[derive(Debug, Args)]
+pub struct PaxosArgs {
+    /// Show only this topic; the metadata log is __cluster_metadata
+    pub topic: Option<String>,
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
+}
 
 type Statuses = BTreeMap<TopicPartition, ReplicaStatus>;
 

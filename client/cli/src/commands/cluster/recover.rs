@@ -9,7 +9,7 @@ use serde_json::json;
 use synod_client_core::admin::{Admin, ClusterOperation, Remains};
 use synod_client_core::{Cluster, Error};
 
-use crate::access::connect::AdminArgs;
+use crate::access::admin_args::AdminArgs;
 use crate::reassignment::copying::ids;
 use crate::terminal::output::{Failure, complain, conclude, print, print_table};
 use crate::terminal::prompt;

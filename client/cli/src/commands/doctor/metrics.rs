@@ -2,7 +2,8 @@
 
 use synod_client_core::admin::RegisteredBroker;
 
-use super::{DoctorArgs, USUAL_HTTP_PORT, http_of, http_port, probe};
+use super::args::{DoctorArgs, USUAL_HTTP_PORT, http_of, http_port};
+use super::probe;
 
 /// Above the largest default of `memory.metrics`.
 const MAX_METRICS_SIZE: usize = 40 << 20;

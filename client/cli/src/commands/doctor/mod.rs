@@ -1,5 +1,7 @@
 //! `synod doctor`
 
+pub(crate) mod args;
+mod finding;
 mod metrics;
 mod ports;
 mod probe;
@@ -7,65 +9,19 @@ mod probe;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use clap::Args;
 use futures_util::future::join_all;
 use serde::Serialize;
-use synod_client_core::admin::{Admin, ClusterDescription, RegisteredBroker};
+use synod_client_core::admin::{Admin, ClusterDescription};
 use synod_client_core::cluster::{Broker, Topic};
 use synod_client_core::{ClientConfig, Error};
 
-use crate::access::connect::AdminArgs;
 use crate::access::http::Http;
-use crate::access::settings::{Source, trusting};
 use crate::inspection::survey::{MOST_NAMED, Problem, Survey};
 use crate::terminal::output::{Failure, print_table};
+use args::{DoctorArgs, USUAL_HTTP_PORT, http_of, http_port};
+use finding::{Finding, Status};
 pub(crate) use metrics::scrape;
 use probe::{Examined, Reached};
-
-/// Where brokers serve HTTP unless they are told otherwise.
-const USUAL_HTTP_PORT: u16 = 9644;
-
-/// Arguments of `doctor`.
-#[derive(Debug, Args)]
-#[command(after_help = "\
-The exit code is 0 if no problem is found (there may be warnings) and 1
-otherwise. A check that cannot run, such as the clock check when the HTTP port
-is unreachable, is reported as unknown and is not an error.")]
-pub struct DoctorArgs {
-    /// HTTP port of the brokers, used to check state, version and clock [default: the port that
-    /// each broker has registered, or 9644]
-    #[arg(long, value_name = "PORT")]
-    pub http_port: Option<u16>,
-    /// File with the bearer token for the HTTP port; if the brokers use TLS, it is sent only over
-    /// TLS
-    #[arg(long, value_name = "FILE", env = "SYNOD_CLIENT_HTTP_TOKEN_FILE", hide_env_values = true)]
-    http_token_file: Option<Source>,
-    /// CA certificates (PEM) for the HTTP port, if they differ from --tls-ca
-    #[arg(long = "http-ca", alias = "http-authority", value_name = "FILE")]
-    http_authority: Option<Source>,
-    #[command(flatten)]
-    pub(crate) admin: AdminArgs,
-}
-
-/// How grave a finding is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-enum Status {
-    Ok,
-    Warning,
-    Problem,
-    /// It could not be found out.
-    Unknown,
-}
-
-/// One thing that was looked at.
-#[derive(Debug, Serialize)]
-struct Finding {
-    check: &'static str,
-    subject: String,
-    status: Status,
-    detail: String,
-}
 
 #[derive(Serialize)]
 struct Diagnosis {
@@ -103,12 +59,6 @@ pub(crate) async fn run(args: &DoctorArgs) -> Result<(), Failure> {
         1 => Err(Failure::failed("1 problem")),
         count => Err(Failure::failed(format!("{count} problems"))),
     }
-}
-
-fn http_of(args: &DoctorArgs, config: &ClientConfig) -> Result<Http, String> {
-    let own = args.http_authority.as_ref().map(|it| trusting(Some(it))).transpose()?;
-    let token = args.http_token_file.as_ref().map(Source::secret).transpose()?;
-    Ok(Http { tls: own.or_else(|| config.tls.clone()), token, within: config.connect_timeout })
 }
 
 /// Dials every address that was given. Returns those that answer.
@@ -203,12 +153,6 @@ fn put_causes_first(problems: Vec<Problem>, findings: &mut Vec<Finding>) {
 fn finding_of(Problem { check, broker, detail }: Problem, status: Status) -> Finding {
     let subject = broker.map_or_else(|| "cluster".into(), |id| format!("broker {id}"));
     Finding { check, subject, status, detail }
-}
-
-/// The port on which a broker has told the cluster that it serves HTTP.
-fn http_port(registered: &[RegisteredBroker], id: i32) -> Option<u16> {
-    let http = registered.iter().find(|broker| broker.id == id)?.http.as_deref()?;
-    http.rsplit_once(':')?.1.parse().ok()
 }
 
 fn cluster_finding(check: &'static str, status: Status, detail: String) -> Finding {

@@ -2,7 +2,7 @@
 
 use synod_client_core::admin::{Admin, ConfigResource};
 
-use super::{Finding, Status};
+use super::finding::{Finding, Status};
 
 /// A read-only setting with one sentence for each such port. Kafka does not have it.
 const SETTING: &str = "synod.less.protected.ports";

@@ -12,9 +12,9 @@ use synod_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeCon
 use synod_wire::messages::sasl_handshake::SaslHandshakeRequest;
 use tokio::time::Instant;
 
-use super::{Finding, Status};
+use super::finding::{Finding, Status};
 use crate::access::http::Http;
-use crate::commands::cluster::bytes;
+use crate::terminal::amounts::bytes;
 
 /// Clocks that differ by more are told of, and by more than the second are a problem: times of
 /// records, retention and lag in seconds are wrong by as much.

@@ -5,7 +5,8 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use synod_client_core::consumer::Start;
 
-use crate::access::connect::{AdminArgs, parse_timeout};
+use crate::access::admin_args::AdminArgs;
+use crate::access::connect::parse_timeout;
 use crate::arguments::{complete, offset_argument};
 
 /// What to do with consumer groups.

@@ -6,7 +6,7 @@ use clap::Args;
 use serde::Serialize;
 use synod_client_core::admin::{Admin, ConfigChange};
 
-use crate::access::connect::AdminArgs;
+use crate::access::admin_args::AdminArgs;
 use crate::arguments::complete;
 use crate::arguments::units::parse_setting;
 use crate::terminal::output::{Failure, print_table};

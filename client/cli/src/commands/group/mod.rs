@@ -14,7 +14,7 @@ use synod_client_core::cluster::{Isolation, OffsetSpec, PerPartition, TopicParti
 use synod_client_core::consumer::{CommittedOffset, Start};
 use synod_wire::security::Escaped;
 
-use crate::access::connect::AdminArgs;
+use crate::access::admin_args::AdminArgs;
 use crate::arguments::topic_names;
 use crate::reports::ResetOffset;
 use crate::terminal::each::{Outcome, for_each};

@@ -21,8 +21,8 @@ use super::lease::{parse_id, shown_id};
 use super::locks::{self, LocksArgs};
 use super::snapshot::{self, SnapshotCommand};
 use super::store::{Store, StoreArgs};
-use crate::commands::cluster::bytes;
 use crate::reports::{KeyEntry, KeyListing};
+use crate::terminal::amounts::bytes;
 use crate::terminal::output::{Failure, escaped_json, print, print_table};
 use crate::terminal::{embedded, stop};
 

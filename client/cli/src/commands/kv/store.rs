@@ -10,7 +10,8 @@ use synod_etcd::{Code, Error, Rpc};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::connection::{Connection, Responses, broken};
-use crate::access::connect::{AdminArgs, Connect};
+use crate::access::admin_args::AdminArgs;
+use crate::access::connect::Connect;
 use crate::terminal::output::Failure;
 
 /// Pause before the next broker is tried.

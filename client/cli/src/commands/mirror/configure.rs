@@ -6,9 +6,12 @@ use synod_wire::mirror::{MirrorOperation, MirrorSettings, MirrorState};
 use synod_wire::security::Escaped;
 use synod_wire::size::parse_size;
 
-use super::{confirm, counted, find};
-use crate::access::connect::{AdminArgs, with_port};
+use super::status::find;
+use crate::access::admin_args::AdminArgs;
+use crate::access::connect::with_port;
+use crate::terminal::amounts::counted;
 use crate::terminal::output::{Failure, print};
+use crate::terminal::prompt::confirm;
 
 /// What a mirror copies.
 #[derive(Debug, Args)]

@@ -20,10 +20,11 @@ use synod_wire::mirror::{MirrorState, MirroredTopicStatus};
 
 use super::compare::Comparer;
 use super::source::{Both, BothArgs, Reader, bounds};
-use super::{confirm, counted};
 use crate::records::input::MAX_RECORD_SIZE;
+use crate::terminal::amounts::counted;
 use crate::terminal::output::{Failure, all_well, print};
 use crate::terminal::progress::Progress;
+use crate::terminal::prompt::confirm;
 
 /// Kafka hands out producer ids from 0 on, and never reaches this one.
 const UNUSED_PRODUCER_ID: i64 = i64::MAX - 1;

@@ -12,8 +12,8 @@ use serde::Deserialize;
 use synod_client_core::text_of_file;
 use synod_wire::security::{Escaped, ScramCredential, ScramMechanism};
 
-use super::counted;
-use crate::access::connect::AdminArgs;
+use crate::access::admin_args::AdminArgs;
+use crate::terminal::amounts::counted;
 use crate::terminal::output::{Failure, print};
 
 const FILE_SIZE: u64 = 256 << 20;

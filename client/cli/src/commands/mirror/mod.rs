@@ -12,12 +12,9 @@ mod verify;
 use std::process::ExitCode;
 
 use clap::Subcommand;
-use synod_client_core::admin::Admin;
-use synod_wire::mirror::{MirrorOperation, MirrorStatus};
+use synod_wire::mirror::MirrorOperation;
 
-use crate::arguments::topic_names::did_you_mean;
 use crate::terminal::output::{Failure, conclude};
-use crate::terminal::prompt;
 
 /// What to do with mirrors.
 #[derive(Debug, Subcommand)]
@@ -72,41 +69,4 @@ pub(crate) async fn run(command: MirrorCommand) -> Result<(), Failure> {
         MirrorCommand::ImportUsers(args) => import_users::run(args).await,
         MirrorCommand::Delete(args) => configure::delete(args).await,
     }
-}
-
-/// The status of a mirror with only these topics, or with all if none is named.
-async fn find(admin: &Admin, name: &str, topics: &[String]) -> Result<MirrorStatus, Failure> {
-    let mut all = admin.mirrors().await?;
-    let Some(at) = all.iter().position(|it| it.name == name) else {
-        let hint = did_you_mean(name, all.iter().map(|it| it.name.as_str()));
-        let hint = hint.unwrap_or_else(|| "synod mirror status lists all mirrors".into());
-        return Err(Failure::failed(format!("mirror {name} does not exist; {hint}")));
-    };
-    let mut mirror = all.swap_remove(at);
-    if let Some(topic) = topics.iter().find(|it| mirror.topics.iter().all(|own| own.name != **it)) {
-        return Err(Failure::failed(format!("{topic} is not a topic of mirror {name}")));
-    }
-    if !topics.is_empty() {
-        mirror.topics.retain(|it| topics.contains(&it.name));
-        mirror.lag = mirror.topics.iter().map(|it| it.lag).sum();
-    }
-    Ok(mirror)
-}
-
-/// Asks the user unless the command line has `--yes`, or the caller has asked.
-fn confirm(is_confirmed: bool, consequence: &str) -> Result<(), Failure> {
-    if is_confirmed || crate::terminal::embedded::is_active() {
-        Ok(())
-    } else if !prompt::is_possible() {
-        Err(Failure::usage(format!("{consequence} Pass --yes to do that.")))
-    } else if prompt::is_agreed(&format!("{consequence} Continue?"))? {
-        Ok(())
-    } else {
-        Err(Failure::failed("nothing was changed"))
-    }
-}
-
-/// Such as `1 topic` or `2 topics`.
-fn counted<T: std::fmt::Display + PartialEq + From<u8>>(count: T, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1.into() { "" } else { "s" })
 }

@@ -7,10 +7,12 @@ use jiff::Timestamp;
 use synod_client_core::admin::Admin;
 use synod_wire::mirror::{MirrorOperation, MirrorState, MirrorStatus};
 
-use super::status::{print_notes, wait};
-use super::{confirm, counted, find};
-use crate::access::connect::{AdminArgs, parse_timeout};
+use super::status::{find, print_notes, wait};
+use crate::access::admin_args::AdminArgs;
+use crate::access::connect::parse_timeout;
+use crate::terminal::amounts::counted;
 use crate::terminal::output::{Failure, print, print_table, shown};
+use crate::terminal::prompt::confirm;
 
 /// The options of `synod mirror promote` and `synod mirror failover`.
 #[derive(Debug, Args)]

@@ -12,9 +12,10 @@ use synod_client_core::consumer::{Consumer, ConsumerConfig, ConsumerRecord, Offs
 use synod_client_core::{ClientConfig, Cluster, Error};
 use synod_wire::mirror::MirrorStatus;
 
-use super::find;
+use super::status::find;
+use crate::access::admin_args::AdminArgs;
 use crate::access::config_from_file;
-use crate::access::connect::{AdminArgs, with_port};
+use crate::access::connect::with_port;
 use crate::terminal::output::Failure;
 
 /// The options of a command that connects to both clusters.

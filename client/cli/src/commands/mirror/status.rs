@@ -9,10 +9,10 @@ use synod_wire::mirror::{MirrorState, MirrorStatus, MirroredPartitionStatus, Mir
 use synod_wire::security::Escaped;
 use tokio::time::{Instant, sleep};
 
-use super::{counted, find};
-use crate::access::connect::{AdminArgs, parse_timeout};
-use crate::commands::cluster::bytes;
-use crate::commands::cluster::connections::duration;
+use crate::access::admin_args::AdminArgs;
+use crate::access::connect::parse_timeout;
+use crate::arguments::topic_names::did_you_mean;
+use crate::terminal::amounts::{bytes, counted, duration};
 use crate::terminal::output::{Failure, complain, print, print_table, publish};
 use crate::terminal::progress::Progress;
 
@@ -194,6 +194,29 @@ pub(super) fn print_notes(mirror: &MirrorStatus) -> Result<(), Failure> {
     let warnings = mirror.warnings.iter().map(|it| ("warning", it.clone()));
     let mut lines = problems(mirror).map(|it| ("problem", it)).chain(warnings);
     lines.try_for_each(|(level, text)| print(&format!("{level}: {}\n", Escaped(&text))))
+}
+
+/// The status of a mirror with only these topics, or with all if none is named.
+pub(super) async fn find(
+    admin: &Admin,
+    name: &str,
+    topics: &[String],
+) -> Result<MirrorStatus, Failure> {
+    let mut all = admin.mirrors().await?;
+    let Some(at) = all.iter().position(|it| it.name == name) else {
+        let hint = did_you_mean(name, all.iter().map(|it| it.name.as_str()));
+        let hint = hint.unwrap_or_else(|| "synod mirror status lists all mirrors".into());
+        return Err(Failure::failed(format!("mirror {name} does not exist; {hint}")));
+    };
+    let mut mirror = all.swap_remove(at);
+    if let Some(topic) = topics.iter().find(|it| mirror.topics.iter().all(|own| own.name != **it)) {
+        return Err(Failure::failed(format!("{topic} is not a topic of mirror {name}")));
+    }
+    if !topics.is_empty() {
+        mirror.topics.retain(|it| topics.contains(&it.name));
+        mirror.lag = mirror.topics.iter().map(|it| it.lag).sum();
+    }
+    Ok(mirror)
 }
 
 #[cfg(test)]

@@ -6,8 +6,8 @@ use synod_client_core::cluster::{Isolation, TopicPartition};
 use synod_wire::mirror::{MirrorState, MirroredTopicStatus};
 
 use super::compare::Comparer;
-use super::counted;
 use super::source::{Both, BothArgs, bounds};
+use crate::terminal::amounts::counted;
 use crate::terminal::output::{Failure, all_well, print, print_table};
 use crate::terminal::progress::Progress;
 

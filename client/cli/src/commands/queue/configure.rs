@@ -8,7 +8,7 @@ use synod_client_core::admin::{Admin, ConfigChange, ConfigResource, NewTopic};
 use synod_client_core::cluster::{Isolation, OffsetSpec};
 use synod_wire::ErrorCode;
 
-use crate::access::connect::AdminArgs;
+use crate::access::admin_args::AdminArgs;
 use crate::arguments::complete;
 use crate::arguments::units::{parse_setting, plain_setting_value};
 use crate::commands::group;

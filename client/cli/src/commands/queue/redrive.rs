@@ -18,7 +18,7 @@ use synod_client_core::producer::{ProducerConfig, ProducerRecord, TransactionalP
 use synod_wire::security::Escaped;
 
 use super::configure::{DEAD_LETTER_TOPIC, own_configs};
-use crate::access::connect::AdminArgs;
+use crate::access::admin_args::AdminArgs;
 use crate::arguments::complete;
 use crate::commands::group;
 use crate::reports::RedriveCounts;

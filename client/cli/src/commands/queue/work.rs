@@ -20,7 +20,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::configure::OFFSET_RESET;
 use super::job::{Ended, Job, check_program};
-use crate::access::connect::{AdminArgs, parse_timeout};
+use crate::access::admin_args::AdminArgs;
+use crate::access::connect::parse_timeout;
 use crate::arguments::complete;
 use crate::arguments::topic_names::suggesting;
 use crate::terminal::output::{Failure, complain, print};

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
-use crate::access::connect::{AdminArgs, parse_timeout};
+use crate::access::admin_args::AdminArgs;
+use crate::access::connect::parse_timeout;
 use crate::arguments::complete;
 use crate::arguments::units::parse_setting;
 use crate::commands::consume::ConsumeArgs;

@@ -8,8 +8,7 @@ use synod_wire::ErrorCode;
 
 use super::args::{ListArgs, PurgeArgs, UndeleteArgs};
 use crate::arguments::topic_names::Patterns;
-use crate::commands::cluster::bytes;
-use crate::commands::cluster::connections::duration;
+use crate::terminal::amounts::{bytes, duration};
 use crate::terminal::each::{Outcome, for_each};
 use crate::terminal::output::{Failure, print_table};
 use crate::terminal::prompt;

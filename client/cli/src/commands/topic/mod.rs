@@ -18,12 +18,12 @@ use synod_client_core::cluster::{
 use synod_client_core::consumer::{self, Start};
 use synod_wire::ErrorCode;
 
-use super::cluster::bytes;
 use super::{consume, produce, reassignments};
 use crate::arguments::topic_names::{self, Patterns, suggesting};
 use crate::arguments::{offset_argument, schedule, time};
 use crate::inspection::sizes::Sizes;
 use crate::reports::{DescribedConfig, DescribedPartition, DescribedTopic, ListedTopic};
+use crate::terminal::amounts::bytes;
 use crate::terminal::each::{Outcome, for_each};
 use crate::terminal::output::{Failure, all_well, complain, print, print_table, shown, warn};
 use crate::terminal::prompt;

@@ -19,7 +19,7 @@ use synod_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeCon
 use tokio::time::timeout;
 
 use super::sizes::Sizes;
-use crate::commands::cluster::bytes;
+use crate::terminal::amounts::bytes;
 use crate::terminal::output::{Failure, complain};
 use crate::terminal::prompt;
 pub(crate) use limits::Level;

@@ -9,14 +9,14 @@ use serde::Serialize;
 use synod_client_core::admin::{Admin, BrokerSetting, ConfigChange, ConfigResource, ConfigSource};
 use synod_wire::security::Escaped;
 
-use crate::access::connect::AdminArgs;
+use crate::access::admin_args::AdminArgs;
 use crate::arguments::units::{parse_setting, plain_setting_value};
 use crate::inspection::each_broker;
 use crate::inspection::retention::{Level, Preview};
 use crate::reports::Skipped;
 use crate::terminal::output::{Failure, all_well, complain, print, print_table, shown};
 pub use names::OtherSettings;
-use names::{Names, PER_BROKER};
+use names::{Described, Names, PER_BROKER};
 
 /// Arguments of `cluster config`.
 #[derive(Debug, Args)]
@@ -113,8 +113,6 @@ pub(crate) async fn run(args: ClusterConfigArgs) -> Result<(), Failure> {
         }
     }
 }
-
-type Described = Vec<(i32, Vec<BrokerSetting>)>;
 
 /// The settings of every broker that responds. At least one must.
 async fn describe(admin: &Admin, only: Option<i32>) -> Result<(Described, Vec<Skipped>), Failure> {

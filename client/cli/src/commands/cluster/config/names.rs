@@ -4,8 +4,6 @@ use std::collections::BTreeMap;
 
 use synod_client_core::admin::BrokerSetting;
 
-use super::Described;
-
 /// Dynamic settings that brokers describe only while they are set.
 const THROTTLES: [&str; 3] = [
     "follower.replication.throttled.rate",
@@ -117,3 +115,5 @@ fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a s
     let (distance, near) = known.map(|it| (strsim::osa_distance(&name, it), it)).min()?;
     (distance <= 1 + name.len() / 4).then_some(near)
 }
+
+pub(super) type Described = Vec<(i32, Vec<BrokerSetting>)>;

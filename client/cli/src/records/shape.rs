@@ -1,0 +1,112 @@
+//! Converts the pieces of the input of `produce` to records.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use synod_client_core::producer::ProducerRecord;
+
+use super::json::{self, Given};
+
+/// What a piece of the input holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Form {
+    /// Values, perhaps with keys.
+    Plain,
+    /// What `consume --json` prints.
+    Json,
+}
+
+/// How a piece of the input becomes a record.
+#[derive(Default)]
+pub(crate) struct Shape {
+    /// `None`: the first piece shows it.
+    pub(crate) form: Option<Form>,
+    pub(crate) topic: Arc<str>,
+    pub(crate) partition: Option<i32>,
+    /// For records with neither a partition nor a key.
+    pub(crate) keyless_partition: Option<i32>,
+    pub(crate) key: Option<Bytes>,
+    pub(crate) key_delimiter: Option<Vec<u8>>,
+    pub(crate) headers: Vec<(String, Option<Bytes>)>,
+    pub(crate) empty_is_null: bool,
+}
+
+impl Shape {
+    /// The shape of `produce --json` with no other option but `--partition`.
+    pub(crate) fn json_lines(topic: Arc<str>, partition: Option<i32>) -> Self {
+        Self { topic, partition, ..Self::default() }
+    }
+
+    /// `None`: an empty line between records in JSON.
+    pub(crate) fn record(&mut self, piece: Bytes) -> Result<Option<ProducerRecord>, String> {
+        let form = match self.form {
+            Some(form) => form,
+            None if json::is_record(&piece)? => Form::Json,
+            None => Form::Plain,
+        };
+        self.form = Some(form);
+        let given = match form {
+            Form::Plain => self.plain(piece),
+            Form::Json if piece.trim_ascii().is_empty() => return Ok(None),
+            Form::Json => json::parse_record(&piece)?,
+        };
+        Ok(Some(self.build(given)))
+    }
+
+    pub(crate) fn build(&self, given: Given) -> ProducerRecord {
+        let mut partition = match self.partition {
+            None => given.partition,
+            // kcat's word for "any" is -1.
+            Some(partition) => Some(partition).filter(|&partition| partition >= 0),
+        };
+        let mut record = ProducerRecord::new(self.topic.clone());
+        match given.key.or_else(|| self.key.clone()) {
+            Some(key) => record = record.key(key),
+            None => partition = partition.or(self.keyless_partition),
+        }
+        if let Some(value) = given.value {
+            record = record.value(value);
+        }
+        if let Some(partition) = partition {
+            record = record.partition(partition);
+        }
+        // Records without a timestamp have -1, and so have their copies.
+        if let Some(timestamp) = given.timestamp.filter(|&timestamp| timestamp >= -1) {
+            record = record.timestamp(timestamp);
+        }
+        for (name, value) in given.headers.iter().chain(&self.headers) {
+            record = record.header(name, value.clone());
+        }
+        record
+    }
+
+    fn plain(&self, piece: Bytes) -> Given {
+        let (key, value) = match self.key_delimiter.as_deref().and_then(|d| split(&piece, d)) {
+            Some((key, value)) => (Some(key), value),
+            None => (None, piece),
+        };
+        let is_given = |bytes: &Bytes| !(self.empty_is_null && bytes.is_empty());
+        let (key, value) = (key.filter(is_given), Some(value).filter(is_given));
+        Given { key, value, ..Given::default() }
+    }
+}
+
+/// What lies before and after the first `delimiter`.
+fn split(line: &Bytes, delimiter: &[u8]) -> Option<(Bytes, Bytes)> {
+    let at = line.windows(delimiter.len()).position(|window| window == delimiter)?;
+    Some((line.slice(..at), line.slice(at + delimiter.len()..)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_splits_at_the_first_key_delimiter() {
+        let line = Bytes::from_static(b"k::v::w");
+        let (key, value) = split(&line, b"::").unwrap();
+        assert_eq!((&key[..], &value[..]), (&b"k"[..], &b"v::w"[..]));
+        assert!(split(&line, b"=").is_none());
+        assert!(split(&Bytes::new(), b"=").is_none());
+    }
+}
