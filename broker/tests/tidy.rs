@@ -161,7 +161,7 @@ fn unsafe_lives_in_one_file() {
 #[test]
 fn packages_depend_downwards_only() {
     let mut violations = Vec::new();
-    let brokers = &["synod-broker", "synod-log", "synod-node", "synod-paxos", "synod-server"];
+    let brokers = &["synod-broker", "synod-log", "synod-node", "synod-paxos", "synod-server"][..];
     for (package, forbidden) in [
         ("broker/paxos", &["*"][..]),
         (
