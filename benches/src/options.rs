@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use synod_client::cli::{Access, Connect, plain_setting_value};
 use synod_client::producer::{Acks, ProducerConfig};
+use synod_client::wire::duration::{SECOND, parse_duration};
 use synod_client::{ClientConfig, Compression};
 
 use crate::error::BenchError;
@@ -225,10 +226,10 @@ pub(crate) fn pace(rate: Option<f64>) -> Result<Pace, BenchError> {
 }
 
 pub(crate) fn parse_seconds(text: &str) -> Result<Duration, String> {
-    match text.parse::<f64>() {
-        Ok(seconds) if (0.0..=86_400.0).contains(&seconds) => Ok(Duration::from_secs_f64(seconds)),
-        _ => Err("expected a number of seconds from 0 to 86400".into()),
-    }
+    let expected = "expected a number of seconds from 0 to 86400, or a duration such as 5m";
+    parse_duration(text, SECOND)
+        .filter(|it| (0.0..=86_400.0).contains(&it.as_secs_f64()))
+        .ok_or_else(|| expected.into())
 }
 
 fn parse_setting(text: &str) -> Result<(String, String), String> {

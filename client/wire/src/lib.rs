@@ -62,6 +62,7 @@ pub mod assignor;
 pub mod batch;
 pub mod consumer_protocol;
 pub mod deleted_topics;
+pub mod duration;
 pub mod field;
 pub mod health;
 pub mod messages;

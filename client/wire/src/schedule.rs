@@ -8,6 +8,8 @@
 //! assert_eq!(parse_time("1000000000000"), Some(1_000_000_000_000));
 //! ```
 
+use crate::duration::{MILLISECOND, parse_whole};
+
 /// The topic setting that names the topic to which due records are appended.
 pub const TARGET: &str = "schedule.target";
 
@@ -26,30 +28,18 @@ const DAY: i64 = 24 * HOUR;
 
 /// The milliseconds of one or more whole numbers with the units `ms`, `s`, `m`, `h`, `d` or `w`.
 pub fn parse_delay(text: &str) -> Option<i64> {
-    let (mut rest, mut total) = (text.trim(), 0i64);
-    loop {
-        let (count, after) = split_while(rest, |c| c.is_ascii_digit());
-        let (unit, after) = split_while(after, |c| c.is_ascii_alphabetic());
-        let scale = match unit {
-            "ms" => 1,
-            "s" => 1000,
-            "m" | "min" => MINUTE,
-            "h" => HOUR,
-            "d" => DAY,
-            "w" => 7 * DAY,
-            "" if text.trim() == "0" => 0,
-            _ => return None,
-        };
-        total = total.checked_add(number(count)?.checked_mul(scale)?)?;
-        if after.is_empty() {
-            return Some(total);
-        }
-        rest = after;
-    }
+    // Headers are stored, and every release must read them alike. So they get no further forms.
+    let text = text.trim();
+    let has_unit = text.ends_with(char::is_alphabetic) || text == "0";
+    let is_valid = has_unit && text.bytes().all(|byte| byte.is_ascii_alphanumeric());
+    parse_whole(text, MILLISECOND).filter(|_| is_valid)?.try_into().ok()
 }
 
 /// The Unix time in milliseconds of a number of milliseconds, or of an ISO 8601 date and time with
 /// `Z` or a UTC offset. Fractions of a millisecond are rounded up.
+///
+/// A date library would read some stored headers differently, such as those with a leap second or
+/// with more than nine fractional digits.
 pub fn parse_time(text: &str) -> Option<i64> {
     let text = text.trim();
     let Some((date, time)) = text.split_once(['T', 't', ' ']) else { return number(text) };

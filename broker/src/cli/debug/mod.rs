@@ -12,16 +12,17 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use archive::{Archive, Missing};
 use clap::{Args, Subcommand};
+use machine::MachineArgs;
 use rustix::fs::{Access, access};
 use serde_json::json;
 use synod_client::cli::{Diagnostic, DiagnosticsArgs, escaped_json, replace_file};
+use synod_wire::duration::{SECOND, parse_whole};
 use synod_wire::security::Escaped;
 use tokio::time::Instant;
 
 use super::{output, version};
-use archive::{Archive, Missing};
-use machine::MachineArgs;
 
 const HELP: &str = "\
 Examples:
@@ -47,7 +48,7 @@ pub(super) struct BundleArgs {
     output: Option<PathBuf>,
     /// Stop collecting after this many seconds
     #[arg(long, value_name = "SECONDS", default_value = "60")]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    #[arg(value_parser = parse_time_limit)]
     time_limit: u64,
     #[command(flatten)]
     machine: MachineArgs,
@@ -114,4 +115,10 @@ fn summary(path: &Path, size: usize, missing: &[Missing], is_json: bool) -> Stri
         return escaped_json(&format!("{summary:#}\n"));
     }
     format!("wrote {path} ({} KiB); review it before you share it\n", size.div_ceil(1024))
+}
+
+fn parse_time_limit(text: &str) -> Result<u64, &'static str> {
+    parse_whole(text, SECOND)
+        .filter(|it| (1..=86_400).contains(it))
+        .ok_or("expected 1 to 86400 whole seconds, such as 60 or 5m")
 }

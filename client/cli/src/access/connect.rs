@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use synod_client_core::ClientConfig;
+use synod_wire::duration::{SECOND, parse_duration};
 
 /// Who is asked first if nobody is named.
 pub(crate) const BROKERS: &str = "127.0.0.1:9092";
@@ -27,7 +28,7 @@ pub struct Connect {
     )]
     pub brokers: Vec<String>,
 
-    /// Timeout for connections and requests, in seconds
+    /// Timeout for connections and requests, in seconds or with a unit, such as 500ms or 2m
     #[arg(
         long,
         value_name = "SECONDS",
@@ -39,12 +40,10 @@ pub struct Connect {
 }
 
 pub(crate) fn parse_timeout(text: &str) -> Result<Duration, String> {
-    match text.parse::<f64>() {
-        Ok(seconds) if (0.001..=86_400.0).contains(&seconds) => {
-            Ok(Duration::from_secs_f64(seconds))
-        }
-        _ => Err("expected a number of seconds from 0.001 to 86400".into()),
-    }
+    let expected = "expected a number of seconds from 0.001 to 86400, or a duration such as 5m";
+    parse_duration(text, SECOND)
+        .filter(|it| (0.001..=86_400.0).contains(&it.as_secs_f64()))
+        .ok_or_else(|| expected.into())
 }
 
 impl Connect {

@@ -1,11 +1,9 @@
 //! Durations and sizes with units, such as `7d` and `1GiB`, as values of Kafka's settings.
 
-use synod_wire::size::parse_size;
+use std::time::Duration;
 
-const SECOND: u64 = 1000;
-const MINUTE: u64 = 60 * SECOND;
-const HOUR: u64 = 60 * MINUTE;
-const DAY: u64 = 24 * HOUR;
+use synod_wire::duration::{MILLISECOND, SECOND, parse_duration, parse_whole};
+use synod_wire::size::parse_size;
 
 /// Converts a value with a unit to the plain number that Kafka's setting `name` takes: `7d` becomes
 /// `604800000` for `retention.ms`, and `168` for `log.retention.hours`. The name gives the unit.
@@ -19,10 +17,10 @@ pub fn plain_setting_value(name: &str, value: &str) -> Result<String, String> {
         return Ok(value.to_owned());
     }
     let number = match name.rsplit('.').next().unwrap_or_default() {
-        "ms" => duration(text, 1),
+        "ms" => duration(text, MILLISECOND),
         "seconds" => duration(text, SECOND),
-        "minutes" => duration(text, MINUTE),
-        "hours" => duration(text, HOUR),
+        "minutes" => duration(text, 60 * SECOND),
+        "hours" => duration(text, 3600 * SECOND),
         _ if is_in_bytes(name) => parse_size(text).or(Err(
             "a size such as 65536, 64KiB or 1GiB (units: B, KB, MB, GB, KiB, MiB, GiB, TiB)",
         )),
@@ -36,26 +34,18 @@ fn is_in_bytes(name: &str) -> bool {
         || [".buffer.size", ".throttled.rate", ".copy.rate"].iter().any(|it| name.ends_with(it))
 }
 
-/// A duration as a count of the setting's unit, which is `unit_ms` long.
-fn duration(text: &str, unit_ms: u64) -> Result<u64, &'static str> {
-    const EXPECTED: &str = "a duration such as 90s, 12h or 7d (units: ms, s, m, h, d, w)";
-    let digits = text.find(|c: char| !c.is_ascii_digit() && c != '_').unwrap_or(text.len());
-    let scale = match text[digits..].trim_start() {
-        "" => unit_ms,
-        "ms" => 1,
-        "s" => SECOND,
-        "m" | "min" => MINUTE,
-        "h" => HOUR,
-        "d" => DAY,
-        "w" => 7 * DAY,
-        _ => return Err(EXPECTED),
-    };
-    let count = text[..digits].replace('_', "").parse::<u64>().ok();
-    match count.and_then(|count| count.checked_mul(scale)) {
-        Some(ms) if ms.is_multiple_of(unit_ms) => Ok(ms / unit_ms),
-        Some(_) => Err("only whole multiples of the unit in its name"),
-        None => Err("no duration of that length; -1 usually means unlimited"),
-    }
+/// A duration as a count of the setting's unit.
+fn duration(text: &str, unit: Duration) -> Result<u64, &'static str> {
+    const EXPECTED: &str =
+        "a duration such as 90s, 12h or 7d (units: ms, s, m, h, d, w); -1 usually means unlimited";
+    parse_duration(text, unit).filter(|it| it.as_millis() <= u64::MAX.into()).ok_or(EXPECTED)?;
+    parse_whole(text, unit).ok_or("only whole multiples of the unit in its name")
+}
+
+/// Parses the time to live of a lease, in seconds.
+pub(crate) fn parse_ttl(text: &str) -> Result<i64, &'static str> {
+    let seconds = parse_whole(text, SECOND).and_then(|it| it.try_into().ok());
+    seconds.filter(|it| *it >= 2).ok_or("expected at least 2 whole seconds, such as 30 or 5m")
 }
 
 /// Parses the argument `NAME=VALUE`. The value may be empty, and may have a unit.
@@ -77,6 +67,7 @@ mod tests {
         for (name, value, plain) in [
             ("retention.ms", "7d", "604800000"),
             ("retention.ms", " 2 w ", "1209600000"),
+            ("retention.ms", "1.5d", "129600000"),
             ("segment.ms", "10m", "600000"),
             ("flush.ms", "1_000", "1000"),
             ("log.retention.hours", "7d", "168"),
@@ -112,8 +103,7 @@ mod tests {
         for (name, value, expected) in [
             ("retention.ms", "1GiB", "retention.ms takes a duration"),
             ("retention.ms", "1M", "retention.ms takes a duration"),
-            ("retention.ms", "1.5d", "retention.ms takes a duration"),
-            ("retention.ms", "99999999999999999d", "retention.ms takes no duration of that"),
+            ("retention.ms", "99999999999999999d", "retention.ms takes a duration"),
             ("retention.bytes", "7d", "retention.bytes takes a size"),
             ("retention.bytes", "5m", "retention.bytes takes a size"),
             ("log.roll.hours", "90m", "log.roll.hours takes only whole multiples"),

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::str::FromStr;
 use std::time::Duration;
 
+use synod_wire::duration::{MILLISECOND, parse_whole};
 use synod_wire::size::parse_size;
 
 /// The text is not a value of the wanted type; the setting's row says what was expected.
@@ -46,15 +47,9 @@ impl fmt::Display for ByteSize {
 const TIME_UNITS: [(&str, u64); 5] =
     [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
 
-/// Reads `500ms`, `30s`, `10m`, `1h`, `7d`; a bare number is milliseconds.
+/// Parses whole milliseconds, such as `500ms`, `1h30m` or `7d`. A bare number is milliseconds.
 pub fn parse_duration(text: &str) -> Result<Duration, NotAValue> {
-    let (number, unit) = split_number(text)?;
-    let scale = match unit {
-        "" => 1,
-        "min" => 60_000,
-        unit => TIME_UNITS.iter().find(|(name, _)| *name == unit).ok_or(NotAValue)?.1,
-    };
-    number.checked_mul(scale).map(Duration::from_millis).ok_or(NotAValue)
+    parse_whole(text, MILLISECOND).map(Duration::from_millis).ok_or(NotAValue)
 }
 
 /// The inverse of [`parse_duration`] with the greatest unit that divides the time.
@@ -64,14 +59,6 @@ pub fn show_duration(time: Duration) -> String {
         Some((unit, scale)) => format!("{}{unit}", ms / scale),
         None => format!("{ms}ms"),
     }
-}
-
-/// Splits `30 ms` into 30 and `ms`. Underscores may group the digits, as in TOML.
-fn split_number(text: &str) -> Result<(u64, &str), NotAValue> {
-    let text = text.trim();
-    let digits = text.find(|c: char| !c.is_ascii_digit() && c != '_').unwrap_or(text.len());
-    let number = text[..digits].replace('_', "").parse().map_err(|_| NotAValue)?;
-    Ok((number, text[digits..].trim_start()))
 }
 
 /// A host name or IP address with a port. IPv6 addresses stand in brackets: `[::1]:9092`.

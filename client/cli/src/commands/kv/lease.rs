@@ -12,6 +12,7 @@ use synod_etcd::{Error, Rpc};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::store::{Store, StoreArgs};
+use crate::arguments::units::parse_ttl;
 use crate::reports::DescribedLease;
 use crate::terminal::output::{Failure, print, print_table};
 use crate::terminal::stop;
@@ -36,7 +37,7 @@ pub enum LeaseCommand {
 #[derive(Debug, Args)]
 pub struct GrantArgs {
     /// Time to live in seconds, at least 2
-    #[arg(value_parser = 2..)]
+    #[arg(value_parser = parse_ttl)]
     ttl: i64,
     #[command(flatten)]
     store: StoreArgs,

@@ -22,6 +22,7 @@ use super::family::Family;
 use super::lease::{Lease, grant, revoke, shown_id};
 use super::store::{Store, StoreArgs};
 use crate::access::connect::{CLIENT_ID, parse_timeout};
+use crate::arguments::units::parse_ttl;
 use crate::terminal::output::{Failure, print};
 use crate::terminal::stop;
 
@@ -50,7 +51,7 @@ pub struct LockArgs {
     #[arg(last = true)]
     command: Vec<OsString>,
     /// Release the lock this many seconds after this process dies or hangs
-    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = 2..)]
+    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_ttl)]
     ttl: i64,
     /// Fail if the lock is not acquired within this many seconds [default: wait indefinitely]
     #[arg(long, value_name = "SECONDS", value_parser = parse_timeout)]
