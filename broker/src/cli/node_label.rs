@@ -1,9 +1,6 @@
 //! `synod node-label`, with which the Helm chart's init container finds the zone of its pod. Before
 //! version 1.35, Kubernetes does not pass any label of a node to a pod.
 
-use std::error::Error;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -11,12 +8,15 @@ use std::time::Duration;
 use std::{env, fs};
 
 use clap::Args;
-use rustls::{ClientConfig, ClientConnection, StreamOwned};
+use rustls::ClientConfig;
 use synod_client::security::{pem, provider};
+use synod_http::Client;
+use synod_node::config::HostPort;
 
 use super::output;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
+const MAX_NODE_SIZE: usize = 16 << 20;
 
 #[derive(Debug, Args)]
 pub(super) struct NodeLabelArgs {
@@ -46,7 +46,7 @@ impl NodeLabelArgs {
         output::print(format!("{value}\n").as_bytes())
     }
 
-    fn fetch_node(&self) -> Result<serde_json::Value, Box<dyn Error>> {
+    fn fetch_node(&self) -> Result<serde_json::Value, synod_http::Error> {
         let variable = |name| env::var(name).map_err(|_| format!("{name} is not set"));
         let host = variable("KUBERNETES_SERVICE_HOST")?;
         let port = variable("KUBERNETES_SERVICE_PORT")?.parse()?;
@@ -59,24 +59,20 @@ impl NodeLabelArgs {
             .with_safe_default_protocol_versions()?
             .with_root_certificates(pem::authorities(read("ca.crt")?.as_bytes())?)
             .with_no_client_auth();
-        let socket = TcpStream::connect((host.as_str(), port))?;
-        socket.set_read_timeout(Some(TIMEOUT))?;
-        let authority = socket.peer_addr()?;
-        let mut stream =
-            StreamOwned::new(ClientConnection::new(Arc::new(tls), host.try_into()?)?, socket);
-        // In HTTP/1.0 the body is not chunked, and ends with the connection.
-        let request = format!(
-            "GET /api/v1/nodes/{} HTTP/1.0\r\nHost: {authority}\r\nAuthorization: Bearer {}\r\n\r\n",
-            self.node,
-            token.trim()
-        );
-        stream.write_all(request.as_bytes())?;
-        let mut response = String::new();
-        stream.read_to_string(&mut response)?;
-        let (head, body) = response.split_once("\r\n\r\n").ok_or("the response is not HTTP")?;
-        match head.split(' ').nth(1) {
-            Some("200") => Ok(serde_json::from_str(body)?),
-            _ => Err(format!("{} {}", head.lines().next().unwrap_or_default(), body.trim()).into()),
-        }
+        let url =
+            format!("https://{}/api/v1/nodes/{}", HostPort::new(host, port), self.node).parse()?;
+        let (client, token) = (Client::new(Ok(Arc::new(tls))), format!("Bearer {}", token.trim()));
+        let fetch = async {
+            let (head, body) = client.get(&url, Some(&token)).await?.into_parts();
+            let body = synod_http::read(body, MAX_NODE_SIZE).await?;
+            match head.status.is_success() {
+                true => Ok(serde_json::from_slice(&body)?),
+                false => {
+                    Err(format!("{} {}", head.status, String::from_utf8_lossy(&body).trim()).into())
+                }
+            }
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        runtime.block_on(async { tokio::time::timeout(TIMEOUT, fetch).await })?
     }
 }

@@ -6,17 +6,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use axum::http::Uri;
+use hyper::Uri;
 use rustls::ClientConfig;
 use synod_node::config::OAuthConfig;
 use synod_security::pem;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
-use super::download::{Downloader, proxies};
 use super::jwt::Keys;
 use super::tls;
 use super::watched::{Content, Watched, Watcher};
+use crate::limits::SECURITY_FILE_SIZE;
 
 /// Keys of this age are fetched again before they are used.
 const MAX_AGE: Duration = Duration::from_secs(3600);
@@ -37,7 +37,7 @@ pub(super) enum Jwks {
 #[derive(Debug)]
 pub(super) struct Remote {
     url: Uri,
-    downloader: Downloader,
+    client: synod_http::Client,
     /// The keys, and when they were fetched.
     known: ArcSwap<(Arc<Keys>, Instant)>,
     /// Held by whoever fetches.
@@ -67,8 +67,8 @@ impl Jwks {
             place.parse().map_err(|error| format!("oauth.jwks is not a valid URL: {error}"))?;
         let known = ArcSwap::from_pointee((Arc::default(), Instant::now()));
         let next_fetch = Arc::new(Mutex::new(Instant::now()));
-        let downloader = Downloader { tls, proxies: proxies(|name| std::env::var(name).ok()) };
-        let remote = Remote { url, downloader, known, next_fetch };
+        let client = synod_http::Client::new(tls).with_environment_proxies();
+        let remote = Remote { url, client, known, next_fetch };
         Ok(Jwks::Url(Arc::new(remote)))
     }
 
@@ -112,7 +112,7 @@ impl Remote {
     }
 
     async fn fetch(&self) -> Fetched {
-        let body = self.downloader.get(&self.url).await?;
+        let body = self.client.download(&self.url, SECURITY_FILE_SIZE).await?;
         Ok(Keys::parse(str::from_utf8(&body)?)?)
     }
 }

@@ -3,7 +3,6 @@
 pub(crate) mod audit;
 mod certificate;
 mod der;
-mod download;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
 mod jwks;

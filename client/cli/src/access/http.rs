@@ -1,15 +1,11 @@
 //! GET requests to a broker's HTTP port or a schema registry.
 
 use std::error::Error;
-use std::io;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use http_body_util::{BodyExt, Limited};
-use hyper::{Request, header};
-use hyper_util::rt::TokioIo;
+use hyper::header;
 use synod_client_core::security::{Tls, tls_errors};
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
+use synod_http::{Client, HandshakeError};
 use tokio::time::timeout;
 
 use crate::arguments::time;
@@ -81,6 +77,7 @@ impl Http {
 }
 
 /// Why a request got no page.
+#[derive(Debug)]
 pub(crate) enum Failure {
     /// The response is not HTTP.
     Malformed,
@@ -110,59 +107,27 @@ pub(crate) async fn fetch(
     authorization: Option<&str>,
     limit: usize,
 ) -> Result<Page, Failure> {
-    let mut request = Request::get(path).header(header::HOST, address);
-    if let Some(authorization) = authorization {
-        request = request.header(header::AUTHORIZATION, authorization);
-    }
-    let request = request.header(header::CONNECTION, "close").body(String::new());
-    let request = request.map_err(Failure::other)?;
-    let explained = |error: &io::Error| match tls {
-        Some(tls) => Failure::other(tls_errors::handshake(address, tls, error)),
-        None => Failure::other(error),
-    };
-    let stream = TcpStream::connect(address).await.map_err(Failure::other)?;
-    let page = match tls {
-        None => exchange(stream, request, limit).await,
-        Some(tls) => {
-            let stream = tls.connect(address, stream).await.map_err(|it| explained(&it))?;
-            exchange(stream, request, limit).await
-        }
-    };
-    page.map_err(|error| match error.source().and_then(|it| it.downcast_ref()) {
-        Some(cause) => explained(cause),
-        None if error.is_parse() => Failure::Malformed,
-        None => Failure::Closed,
-    })
+    let scheme = if tls.is_some() { "https" } else { "http" };
+    let url = format!("{scheme}://{address}{path}").parse().map_err(Failure::other)?;
+    let client = Client::new(tls.map(Tls::rustls_config).ok_or_else(String::new));
+    let before = now_ms();
+    let response = client.get(&url, authorization).await;
+    let (head, body) = response.map_err(|error| explain(&error, address, tls))?.into_parts();
+    let date = head.headers.get(header::DATE).and_then(|it| it.to_str().ok());
+    let skew_ms = date.and_then(|date| skew_ms(date, before, now_ms()));
+    let body = synod_http::read(body, limit).await.unwrap_or_default();
+    Ok(Page { status: head.status.as_u16(), body: String::from_utf8_lossy(&body).into(), skew_ms })
 }
 
-async fn exchange(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
-    request: Request<String>,
-    limit: usize,
-) -> hyper::Result<Page> {
-    let before = now_ms();
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-    let response = sender.send_request(request);
-    let page = async move {
-        let (head, body) = response.await?.into_parts();
-        let body = Limited::new(body, limit).collect().await;
-        let body = body.map(|it| it.to_bytes()).unwrap_or_default();
-        let date = head.headers.get(header::DATE).and_then(|it| it.to_str().ok());
-        Ok(Page {
-            status: head.status.as_u16(),
-            body: String::from_utf8_lossy(&body).into_owned(),
-            skew_ms: date.and_then(|date| skew_ms(date, before, now_ms())),
-        })
-    };
-    // The connection passes its errors on to the response.
-    let connection = async {
-        let _ = connection.await;
-        std::future::pending().await
-    };
-    tokio::select! {
-        page = page => page,
-        never = connection => never,
+fn explain(error: &synod_http::Error, address: &str, tls: Option<&Tls>) -> Failure {
+    let http = error.downcast_ref::<hyper::Error>();
+    let handshake = error.downcast_ref().map(|HandshakeError(cause)| cause);
+    match (handshake.or_else(|| http?.source()?.downcast_ref()), tls, http) {
+        (Some(cause), Some(tls), _) => Failure::other(tls_errors::handshake(address, tls, cause)),
+        (Some(cause), None, _) => Failure::other(cause),
+        (None, _, Some(http)) if http.is_parse() => Failure::Malformed,
+        (None, _, Some(_)) => Failure::Closed,
+        (None, _, None) => Failure::other(error),
     }
 }
 
@@ -182,13 +147,15 @@ mod tests {
 
     use super::*;
 
-    async fn page_of(response: &[u8]) -> hyper::Result<Page> {
-        let (client, mut server) = tokio::io::duplex(4096);
+    async fn page_of(response: &[u8]) -> Result<Page, Failure> {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
         let respond = async move {
+            let mut server = listener.accept().await.unwrap().0;
             assert!(server.read(&mut [0; 4096]).await.unwrap() > 0);
             server.write_all(response).await.unwrap();
         };
-        tokio::join!(exchange(client, Request::default(), MAX_ANSWER_SIZE), respond).0
+        tokio::join!(fetch(&address, "/", None, None, MAX_ANSWER_SIZE), respond).0
     }
 
     #[tokio::test]
@@ -209,6 +176,6 @@ mod tests {
         {
             assert!(page_of(bad.as_bytes()).await.is_err(), "{bad:?}");
         }
-        assert!(page_of(&[21, 3, 3, 0, 2, 2, 50]).await.unwrap_err().is_parse());
+        assert!(matches!(page_of(&[21, 3, 3, 0, 2, 2, 50]).await, Err(Failure::Malformed)));
     }
 }

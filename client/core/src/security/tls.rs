@@ -94,6 +94,11 @@ impl Tls {
         self.config.client_auth_cert_resolver.has_certs()
     }
 
+    #[doc(hidden)]
+    pub fn rustls_config(&self) -> Arc<rustls::ClientConfig> {
+        self.config.clone()
+    }
+
     /// Performs the TLS handshake on a stream that is connected to `address`.
     #[doc(hidden)]
     pub async fn connect(

@@ -1,34 +1,42 @@
-//! An HTTP GET that follows redirects and goes through the environment's proxy.
+//! HTTP/1.1 GET requests, with TLS, proxies and redirects. Callers set their own timeouts.
 
-use std::error::Error;
+use std::io;
 use std::sync::Arc;
 
-use axum::body::{Body, Bytes, to_bytes};
-use axum::http::{Method, Request, Response, Uri, header};
-use hyper::body::Incoming;
+use http_body_util::{BodyExt, Limited};
+use hyper::body::{Bytes, Incoming};
+use hyper::{Method, Request, Response, Uri, header};
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::spawn;
-
-use crate::limits::SECURITY_FILE_SIZE;
-use crate::net::Stream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_util::either::Either;
 
 const MAX_REDIRECTS: usize = 5;
 
-type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
+/// A [`HandshakeError`], a [`hyper::Error`], or another cause of a failed request.
+pub type Error = Box<dyn std::error::Error + Send + Sync>;
 
+type Result<T, E = Error> = std::result::Result<T, E>;
+
+type Stream = Either<TcpStream, TlsStream<TcpStream>>;
+
+/// The TLS handshake failed.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+pub struct HandshakeError(pub io::Error);
+
+/// Opens one connection for each request.
 #[derive(Debug)]
-pub(super) struct Downloader {
-    /// For `https`; or why there are no CAs.
-    pub(super) tls: std::result::Result<Arc<ClientConfig>, String>,
-    pub(super) proxies: Matcher,
+pub struct Client {
+    tls: Result<Arc<ClientConfig>, String>,
+    proxies: Matcher,
 }
 
 /// The proxies that the usual variables name. A proxy's loopback is not this machine's.
-pub(super) fn proxies(variable: impl Fn(&str) -> Option<String>) -> Matcher {
+fn proxies(variable: impl Fn(&str) -> Option<String>) -> Matcher {
     let value = |name: &str| {
         let spellings = [variable(name), variable(&name.to_lowercase())];
         spellings.into_iter().flatten().find(|it| !it.is_empty()).unwrap_or_default()
@@ -37,31 +45,42 @@ pub(super) fn proxies(variable: impl Fn(&str) -> Option<String>) -> Matcher {
     Matcher::builder().http(value("HTTP_PROXY")).https(value("HTTPS_PROXY")).no(direct).build()
 }
 
-impl Downloader {
-    pub(super) async fn get(&self, url: &Uri) -> Result<Bytes> {
+impl Client {
+    /// A client that connects directly. `tls` is for `https` URLs, or says why they fail.
+    pub fn new(tls: Result<Arc<ClientConfig>, String>) -> Client {
+        Client { tls, proxies: Matcher::builder().build() }
+    }
+
+    /// Obeys `HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY`.
+    #[must_use]
+    pub fn with_environment_proxies(self) -> Client {
+        Client { proxies: proxies(|name| std::env::var(name).ok()), ..self }
+    }
+
+    /// Follows redirects, and returns the body of a successful response of at most `limit` bytes.
+    pub async fn download(&self, url: &Uri, limit: usize) -> Result<Bytes> {
         let mut url = url.clone();
         for _ in 0..=MAX_REDIRECTS {
-            let response = self.request(&url).await?;
+            let response = self.get(&url, None).await?;
             let (status, location) = (response.status(), response.headers().get(header::LOCATION));
             match location.filter(|_| status.is_redirection()) {
                 Some(location) => url = redirected(&url, location.to_str()?)?,
-                None if status.is_success() => {
-                    return Ok(to_bytes(Body::new(response.into_body()), SECURITY_FILE_SIZE).await?);
-                }
+                None if status.is_success() => return read(response.into_body(), limit).await,
                 None => return Err(format!("the server responded with {status}").into()),
             }
         }
         Err(format!("more than {MAX_REDIRECTS} redirects; configure the final URL").into())
     }
 
-    async fn request(&self, url: &Uri) -> Result<Response<Incoming>> {
+    /// Sends one request. It follows no redirect, so credentials reach only this URL.
+    pub async fn get(&self, url: &Uri, authorization: Option<&str>) -> Result<Response<Incoming>> {
         let (host, port) = address(url)?;
         let tls = match is_https(url) {
-            true => Some((self.tls.clone()?, host.to_owned().try_into()?)),
+            true => Some((TlsConnector::from(self.tls.clone()?), host.to_owned().try_into()?)),
             false => None,
         };
         let path = url.path_and_query().map_or("/", |it| it.as_str());
-        let (tcp, request) = match self.proxies.intercept(url) {
+        let (tcp, mut request) = match self.proxies.intercept(url) {
             None => {
                 (TcpStream::connect((host, port)).await?, request(Method::GET, path, url, None)?)
             }
@@ -72,8 +91,23 @@ impl Downloader {
                 (connect(&proxy).await?, request(Method::GET, &url.to_string(), url, Some(&proxy))?)
             }
         };
-        send(Stream::connect(tcp, tls).await?.0, request).await
+        request.headers_mut().insert(header::CONNECTION, "close".parse()?);
+        if let Some(authorization) = authorization {
+            request.headers_mut().insert(header::AUTHORIZATION, authorization.parse()?);
+        }
+        let stream = match tls {
+            None => Stream::Left(tcp),
+            Some((tls, name)) => {
+                Stream::Right(tls.connect(name, tcp).await.map_err(HandshakeError)?)
+            }
+        };
+        send(stream, request).await
     }
+}
+
+/// Reads a body. More than `limit` bytes are an error.
+pub async fn read(body: Incoming, limit: usize) -> Result<Bytes> {
+    Ok(Limited::new(body, limit).collect().await?.to_bytes())
 }
 
 async fn connect(proxy: &Intercept) -> Result<TcpStream> {
@@ -91,12 +125,18 @@ async fn connect(proxy: &Intercept) -> Result<TcpStream> {
 async fn tunnel(proxy: &Intercept, url: &Uri) -> Result<TcpStream> {
     let target = format!("{}:{}", url.host().unwrap_or_default(), address(url)?.1);
     let request = request(Method::CONNECT, &target, url, Some(proxy))?;
-    let response = send(connect(proxy).await?, request).await?;
+    let response = send(Stream::Left(connect(proxy).await?), request).await?;
     if !response.status().is_success() {
         return Err(format!("proxy {} responded with {}", proxy.uri(), response.status()).into());
     }
-    let tunnel = hyper::upgrade::on(response).await?.downcast::<TokioIo<TcpStream>>();
-    Ok(tunnel.map_err(|_| "the tunnel is not a TCP connection")?.io.into_inner())
+    match hyper::upgrade::on(response)
+        .await?
+        .downcast::<TokioIo<Stream>>()
+        .map(|it| it.io.into_inner())
+    {
+        Ok(Stream::Left(tcp)) => Ok(tcp),
+        _ => Err("the tunnel is not a TCP connection".into()),
+    }
 }
 
 fn request(
@@ -104,7 +144,7 @@ fn request(
     target: &str,
     url: &Uri,
     proxy: Option<&Intercept>,
-) -> Result<Request<Body>> {
+) -> Result<Request<String>> {
     let mut request = Request::builder()
         .method(method)
         .uri(target)
@@ -113,17 +153,14 @@ fn request(
     if let Some(credentials) = proxy.and_then(Intercept::basic_auth) {
         request = request.header(header::PROXY_AUTHORIZATION, credentials);
     }
-    Ok(request.body(Body::empty())?)
+    Ok(request.body(String::new())?)
 }
 
-async fn send(
-    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    request: Request<Body>,
-) -> Result<Response<Incoming>> {
+async fn send(stream: Stream, request: Request<String>) -> Result<Response<Incoming>> {
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     // It ends with its response.
-    spawn(connection.with_upgrades());
+    tokio::spawn(connection.with_upgrades());
     Ok(sender.send_request(request).await?)
 }
 
@@ -159,7 +196,7 @@ fn redirected(from: &Uri, location: &str) -> Result<Uri> {
 mod tests {
     use rustls::ServerConfig;
     use synod_security::{pem, provider};
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
     use tokio::net::TcpListener;
 
     use super::*;
@@ -183,23 +220,27 @@ mod tests {
         let key = made.signing_key.serialize_der().try_into().unwrap();
         let server = server.with_single_cert(vec![made.cert.der().clone()], key).unwrap();
         let trusted = pem::authorities(made.cert.pem().as_bytes()).unwrap();
-        let client = crate::security::tls::dialing().unwrap().with_root_certificates(trusted);
+        let client = ClientConfig::builder_with_provider(provider())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_root_certificates(trusted);
         // One port plays the proxy and the issuer behind it.
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let at = listener.local_addr().unwrap();
         let proxies = Matcher::builder().all(format!("http://a:b@{at}")).build();
-        let downloader = Downloader { tls: Ok(client.with_no_client_auth().into()), proxies };
+        let client = Client { tls: Ok(client.with_no_client_auth().into()), proxies };
         let serve = async {
             let moved = format!("302 Found\r\nlocation: https://{at}/new\r\n\r\n");
             let plain = respond(&mut listener.accept().await.unwrap().0, &moved).await;
             let mut tcp = listener.accept().await.unwrap().0;
             let connect = respond(&mut tcp, "200 OK\r\n\r\n").await;
-            let Stream(mut tls) = Stream::accept(tcp, Some(server.into())).await.unwrap();
+            let mut tls =
+                tokio_rustls::TlsAcceptor::from(Arc::new(server)).accept(tcp).await.unwrap();
             [plain, connect, respond(&mut tls, "200 OK\r\ncontent-length: 4\r\n\r\nkeys").await]
         };
         let url = format!("http://{at}/old").parse().unwrap();
         let (heads, ()) = tokio::join!(serve, async {
-            assert_eq!(downloader.get(&url).await.unwrap(), "keys");
+            assert_eq!(client.download(&url, 4).await.unwrap(), "keys");
         });
         let lines = heads.each_ref().map(|head| head.split(" HTTP/").next().unwrap());
         assert_eq!(lines, [&format!("GET {url}"), &format!("CONNECT {at}"), "GET /new"]);
@@ -215,8 +256,8 @@ mod tests {
                 respond(&mut tcp, "308 Moved\r\nlocation: /\r\n\r\n").await;
             }
         });
-        let downloader = Downloader { tls: Err(String::new()), proxies: proxies(|_| None) };
-        assert!(downloader.get(&url).await.unwrap_err().to_string().contains("5 redirects"));
+        let client = Client { tls: Err(String::new()), proxies: proxies(|_| None) };
+        assert!(client.download(&url, 4).await.unwrap_err().to_string().contains("5 redirects"));
     }
 
     #[test]
