@@ -1,24 +1,27 @@
 //! Accepts HTTP connections and limits the resources of each.
 
-use super::console::ConsoleSlot;
-use crate::net::{Stream, UnauthenticatedConnections, plain};
-use crate::security::HttpSecurity;
-use axum::Router;
-use futures_util::future::{Either, FutureExt};
-use hyper::Request;
-use hyper::body::Incoming;
-use hyper::service::{Service, service_fn};
-use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::service::TowerToHyperService;
+use std::convert::Infallible;
 use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
+
+use futures_util::future::{Either, FutureExt};
+use hyper::Request;
+use hyper::body::Incoming;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
+
+use super::console::ConsoleSlot;
+use super::routes::Router;
+use crate::net::{Stream, UnauthenticatedConnections, plain};
+use crate::security::HttpSecurity;
 
 /// Connections at once, because each may hold the text of a scrape. One more takes the place of an
 /// older one: silent ones would otherwise keep out a supervisor's probes.
@@ -143,12 +146,11 @@ async fn serve_connection(
     usage: &Usage,
     mut stopped: watch::Receiver<bool>,
 ) {
-    let router = TowerToHyperService::new(router);
     let service = service_fn(|request: Request<Incoming>| {
         let is_console = ConsoleSlot::serves(request.uri().path());
         usage.is_console.store(is_console, Relaxed);
         if !is_console {
-            return Either::Left(router.call(request));
+            return Either::Left(router.respond(request.into_parts().0).map(Ok::<_, Infallible>));
         }
         if console.is_on() {
             usage.began.notify_one();
@@ -188,12 +190,14 @@ fn log_end(ended: hyper::Result<()>) {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::http::{Health, routes};
-    use crate::metrics::Metrics;
     use std::net::SocketAddr;
+
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpStream;
+
+    use super::*;
+    use crate::http::Health;
+    use crate::metrics::Metrics;
 
     /// A server on the test's own runtime, so that its clock can be paused: time then passes in
     /// leaps to the next timer whenever nothing else is left to do.
@@ -202,8 +206,7 @@ mod tests {
         listener.set_nonblocking(true).expect("set");
         let address = listener.local_addr().expect("bound");
         let (stop, stopped) = watch::channel(false);
-        let router =
-            routes::router(Arc::new(Metrics::new()), Health::new(), HttpSecurity::default());
+        let router = Router::new(Arc::new(Metrics::new()), Health::new(), HttpSecurity::default());
         let console = Arc::new(ConsoleSlot::new(Health::new()));
         tokio::spawn(serve(
             listener,

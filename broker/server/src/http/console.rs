@@ -5,8 +5,6 @@ use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 
-use axum::body::Body;
-use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http_body_util::combinators::UnsyncBoxBody;
@@ -15,6 +13,7 @@ use hyper::{Request, StatusCode, header};
 use synod_node::config::Config;
 use synod_node::metadata::MetadataImage;
 
+use super::routes::{Response, response};
 use super::{Health, Readiness};
 
 /// A response of the console.
@@ -57,10 +56,10 @@ impl ConsoleSlot {
 
     pub(super) async fn respond(&self, request: Request<Incoming>, peer: IpAddr) -> Response {
         match self.console.get() {
-            Some(Ok(console)) => console(request, peer).await.map(Body::new),
+            Some(Ok(console)) => console(request, peer).await,
             Some(Err(reason)) => {
                 let text = format!("The console and the HTTP API are off: {reason}\n");
-                (StatusCode::FORBIDDEN, text).into_response()
+                response(StatusCode::FORBIDDEN, None, text)
             }
             None => {
                 let state = match self.health.readiness() {
@@ -68,7 +67,7 @@ impl ConsoleSlot {
                     _ => "starting or stopping".into(),
                 };
                 let text = format!("This broker is not ready: {state}\n");
-                (StatusCode::SERVICE_UNAVAILABLE, [(header::REFRESH, "2")], text).into_response()
+                response(StatusCode::SERVICE_UNAVAILABLE, Some((header::REFRESH, "2")), text)
             }
         }
     }

@@ -62,7 +62,7 @@ impl HttpServer {
         let (stop, stopped) = watch::channel(false);
         let (console, has_tls) =
             (Arc::new(ConsoleSlot::new(health.clone())), security.tls().is_some());
-        let router = routes::router(metrics, health, security.clone());
+        let router = routes::Router::new(metrics, health, security.clone());
         let services = connection::Services { router, console: console.clone() };
         // A runtime must not be dropped here, as it would be with a thread that does not start.
         let (give, given) = std::sync::mpsc::sync_channel::<Runtime>(1);

@@ -1,14 +1,14 @@
 //! HTTP routes and their handlers.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 
-use axum::Router;
-use axum::extract::{Request, State};
-use axum::http::{StatusCode, header};
-use axum::middleware::{Next, from_fn_with_state};
-use axum::response::{Html, IntoResponse, Response};
-use axum::routing::get;
 use bytes::Bytes;
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt, Full};
+use hyper::header::{self, HeaderName, HeaderValue};
+use hyper::http::request::Parts;
+use hyper::{Method, StatusCode};
 use synod_log::descriptors;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -31,35 +31,65 @@ impl AsRef<[u8]> for Scrape {
     }
 }
 
-/// State of all handlers.
+pub(super) type Response = hyper::Response<UnsyncBoxBody<Bytes, Infallible>>;
+
+/// A response in plain text, unless `header` gives another type.
+pub(super) fn response(
+    status: StatusCode,
+    header: Option<(HeaderName, &'static str)>,
+    body: impl Into<Bytes>,
+) -> Response {
+    let mut response = Response::new(Full::new(body.into()).boxed_unsync());
+    *response.status_mut() = status;
+    for (name, value) in
+        [(header::CONTENT_TYPE, "text/plain; charset=utf-8")].into_iter().chain(header)
+    {
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
+    }
+    response
+}
+
+/// Serves the paths that are not the console's.
 #[derive(Clone, Debug)]
-struct Broker {
+pub(super) struct Router {
     metrics: Arc<Metrics>,
     health: Health,
+    security: HttpSecurity,
     scrapes: Arc<Semaphore>,
 }
 
-pub(super) fn router(metrics: Arc<Metrics>, health: Health, security: HttpSecurity) -> Router {
-    Router::new()
-        .route("/", get(index))
-        .route("/metrics", get(metrics_text))
-        .route("/readyz", get(readyz))
-        .fallback(async || (StatusCode::NOT_FOUND, "not found; / lists the endpoints\n"))
-        .layer(from_fn_with_state(security, guard))
-        .route("/healthz", get(healthz))
-        .with_state(Broker { metrics, health, scrapes: Arc::new(Semaphore::new(SCRAPES)) })
-}
-
-async fn guard(State(security): State<HttpSecurity>, request: Request, next: Next) -> Response {
-    let given = request.headers().get(header::AUTHORIZATION).and_then(|it| it.to_str().ok());
-    if security.admits(given.unwrap_or_default()) {
-        return next.run(request).await;
+impl Router {
+    pub(super) fn new(metrics: Arc<Metrics>, health: Health, security: HttpSecurity) -> Router {
+        Router { metrics, health, security, scrapes: Arc::new(Semaphore::new(SCRAPES)) }
     }
-    let text = "send Authorization: Bearer with a token from http.token_file\n";
-    (StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, "Bearer")], text).into_response()
+
+    pub(super) async fn respond(&self, request: Parts) -> Response {
+        let given = request.headers.get(header::AUTHORIZATION).and_then(|it| it.to_str().ok());
+        let is_read = matches!(request.method, Method::GET | Method::HEAD);
+        match request.uri.path() {
+            path if path != "/healthz" && !self.security.admits(given.unwrap_or_default()) => {
+                let text = "send Authorization: Bearer with a token from http.token_file\n";
+                response(StatusCode::UNAUTHORIZED, Some((header::WWW_AUTHENTICATE, "Bearer")), text)
+            }
+            "/" | "/metrics" | "/healthz" | "/readyz" if !is_read => {
+                response(StatusCode::METHOD_NOT_ALLOWED, Some((header::ALLOW, "GET,HEAD")), "")
+            }
+            "/" => index(),
+            "/metrics" => self.scrape().await,
+            "/healthz" => healthz(&self.health),
+            "/readyz" => readyz(&self.health),
+            _ => response(StatusCode::NOT_FOUND, None, "not found; / lists the endpoints\n"),
+        }
+    }
+
+    async fn scrape(&self) -> Response {
+        let _permit = self.scrapes.clone().acquire_owned().await.ok();
+        let body = Bytes::from_owner(Scrape { text: self.metrics.exposition(), _permit });
+        response(StatusCode::OK, Some((header::CONTENT_TYPE, Metrics::CONTENT_TYPE)), body)
+    }
 }
 
-async fn index() -> Html<String> {
+fn index() -> Response {
     let page = concat!(
         "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>Synod</title>\n",
         "<h1>Synod ",
@@ -71,32 +101,29 @@ async fn index() -> Html<String> {
         "<li><a href=\"/readyz\">/readyz</a>: 200 when ready, otherwise 503 with the reason\n",
         "</ul>\n",
     );
-    Html(format!("{page}<p>At most {} open files\n", descriptors::limit()))
+    let page = format!("{page}<p>At most {} open files\n", descriptors::limit());
+    response(StatusCode::OK, Some((header::CONTENT_TYPE, "text/html; charset=utf-8")), page)
 }
 
-async fn metrics_text(State(broker): State<Broker>) -> impl IntoResponse {
-    let _permit = broker.scrapes.acquire_owned().await.ok();
-    let scrape = Scrape { text: broker.metrics.exposition(), _permit };
-    ([(header::CONTENT_TYPE, Metrics::CONTENT_TYPE)], Bytes::from_owner(scrape))
-}
-
-async fn healthz(State(broker): State<Broker>) -> (StatusCode, &'static str) {
+fn healthz(health: &Health) -> Response {
     // This route needs no token, so it does not name the directory.
-    match broker.health.is_fenced() {
-        true => (StatusCode::SERVICE_UNAVAILABLE, "the disk is stalled\n"),
-        false => (StatusCode::OK, "ok\n"),
+    match health.is_fenced() {
+        true => response(StatusCode::SERVICE_UNAVAILABLE, None, "the disk is stalled\n"),
+        false => response(StatusCode::OK, None, "ok\n"),
     }
 }
 
-async fn readyz(State(broker): State<Broker>) -> (StatusCode, String) {
-    let reason = match broker.health.readiness() {
-        Readiness::Ready => return (StatusCode::OK, "ready\n".into()),
-        Readiness::Decommissioned(why) => return (StatusCode::OK, format!("idle: {why}\n")),
+fn readyz(health: &Health) -> Response {
+    let reason = match health.readiness() {
+        Readiness::Ready => return response(StatusCode::OK, None, "ready\n"),
+        Readiness::Decommissioned(why) => {
+            return response(StatusCode::OK, None, format!("idle: {why}\n"));
+        }
         Readiness::Starting(what) => format!("starting: {what}\n"),
         Readiness::Impaired(why) => format!("impaired: {why}\n"),
         Readiness::Stopping => "stopping\n".into(),
     };
-    (StatusCode::SERVICE_UNAVAILABLE, reason)
+    response(StatusCode::SERVICE_UNAVAILABLE, None, reason)
 }
 
 #[cfg(test)]
@@ -107,9 +134,8 @@ mod tests {
 
     #[test]
     fn scrape_waits_while_too_many_responses_are_unsent() {
-        let scrapes = Arc::new(Semaphore::new(SCRAPES));
-        let broker = Broker { metrics: Arc::default(), health: Health::new(), scrapes };
-        let scrape = || metrics_text(State(broker.clone())).now_or_never();
+        let router = Router::new(Arc::default(), Health::new(), HttpSecurity::default());
+        let scrape = || router.scrape().now_or_never();
         let mut unsent: Vec<_> = (0..SCRAPES).map(|_| scrape().expect("a response")).collect();
         assert!(scrape().is_none());
         unsent.pop();
