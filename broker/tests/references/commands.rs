@@ -98,7 +98,7 @@ fn description(arg: &Arg) -> String {
         let values = arg.get_possible_values().into_iter();
         let values = values.filter(|it| !it.is_hide_set() && !arg.is_hide_possible_values_set());
         note("Values", values.map(|it| it.get_name().to_owned()).collect());
-        let defaults = arg.get_default_values().iter();
+        let defaults = arg.get_default_values().iter().filter(|_| !arg.is_hide_default_value_set());
         note("Default", defaults.map(|it| it.to_string_lossy().into_owned()).collect());
     }
     note("Variable", variables);
