@@ -27,7 +27,12 @@ impl Transport for Arc<Recorder> {
 }
 
 /// The calls of a broker with one shard.
-pub(crate) fn calls(broker: u32, directory: Arc<Directory>, recorder: &Arc<Recorder>, routes: Vec<Route>) -> Calls {
+pub(crate) fn calls(
+    broker: u32,
+    directory: Arc<Directory>,
+    recorder: &Arc<Recorder>,
+    routes: Vec<Route>,
+) -> Calls {
     Calls::new(CallsParts {
         broker: BrokerId(broker),
         incarnation: IncarnationId([7; 16]),

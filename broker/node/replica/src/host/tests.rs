@@ -23,16 +23,6 @@ use crate::partition::tests::schedules::{heal, strike};
 use crate::testing::cluster::Cluster;
 use crate::testing::image;
 
-impl PartitionTable for Option<Partition> {
-    fn take_changed(&mut self) -> BTreeSet<PartitionKey> {
-        [KEY].into()
-    }
-
-    fn partition_mut(&mut self, key: PartitionKey) -> Option<&mut Partition> {
-        self.as_mut().filter(|partition| partition.key() == key)
-    }
-}
-
 fn hosts() -> Hosts {
     let mut hosts = Hosts::new(vec![kind("counters")], Port::detached());
     hosts.follow(&image("counters").into(), |key| key == KEY);

@@ -3,7 +3,10 @@
 pub mod cluster;
 
 use synod_cluster::metadata::{BrokerId, MetadataImage, MetadataRecord, TopicId};
+use synod_log::key::PartitionKey;
 
+use crate::host::PartitionTable;
+use crate::partition::Partition;
 use crate::partition::lone::KEY;
 
 /// The partition [`KEY`] is one of this topic.
@@ -37,5 +40,15 @@ pub fn each_seed(count: u64, run_seed: impl Fn(u64) + std::panic::RefUnwindSafe)
             eprintln!("seed {seed}: run again with SYNOD_SEED={seed}");
             std::panic::resume_unwind(panic);
         }
+    }
+}
+
+impl PartitionTable for Option<Partition> {
+    fn take_changed(&mut self) -> BTreeSet<PartitionKey> {
+        [KEY].into()
+    }
+
+    fn partition_mut(&mut self, key: PartitionKey) -> Option<&mut Partition> {
+        self.as_mut().filter(|partition| partition.key() == key)
     }
 }

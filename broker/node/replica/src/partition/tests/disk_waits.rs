@@ -1,8 +1,8 @@
 //! Replicas never wait for the disk. In a [`Cluster`] the simulated disk panics if one does.
 
+use super::*;
 use crate::testing::cluster::Cluster;
 use crate::testing::cluster::Producer;
-use super::*;
 
 /// A cluster whose third broker has missed all records, which have left the page cache.
 fn with_cold_backlog() -> (Cluster, Producer) {

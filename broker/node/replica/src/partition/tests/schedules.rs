@@ -5,10 +5,10 @@
 use crate::testing::each_seed;
 use synod_log::random::Random;
 
+use super::*;
 use crate::testing::cluster::Cluster;
 use crate::testing::cluster::Node;
 use crate::testing::cluster::Producer;
-use super::*;
 
 fn act(cluster: &mut Cluster, producer: &mut Producer, random: &mut Random, count: &mut u32) {
     if random.index(100) >= 15 {
@@ -111,7 +111,6 @@ fn run_seed(seed: u64) {
     cluster.assert_equal();
     cluster.nodes.iter().for_each(|node: &Node| producer.check(node));
 }
-
 
 #[test]
 fn nothing_acknowledged_is_lost_in_any_order_of_events() {

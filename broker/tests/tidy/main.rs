@@ -1,6 +1,8 @@
 //! Rules of the tree that no compiler checks: sizes, who may depend on whom, where `unsafe` lives,
 //! words we do not use. All violations are told at once.
 
+mod layers;
+
 use std::collections::HashMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -144,7 +146,7 @@ fn unsafe_lives_in_one_file() {
     const ALLOWED: &str = "log/src/mmap.rs";
     let mut violations = Vec::new();
     for File { path, text } in rust_files() {
-        if path == ALLOWED || path == "broker/tests/tidy.rs" {
+        if path == ALLOWED || path == "broker/tests/tidy/main.rs" {
             continue;
         }
         for (index, line) in text.lines().enumerate() {
@@ -159,158 +161,6 @@ fn unsafe_lives_in_one_file() {
 }
 
 #[test]
-fn packages_depend_downwards_only() {
-    let mut violations = Vec::new();
-    let brokers = &["synod-broker", "synod-log", "synod-node", "synod-paxos", "synod-server"][..];
-    for (package, forbidden) in [
-        ("broker/paxos", &["*"][..]),
-        (
-            "broker/node",
-            &["synod-broker", "synod-cli*", "synod-server", "tokio*", "futures*", "getrandom"],
-        ),
-        ("broker/mirror", &["synod-broker", "synod-cli*", "synod-server", "tokio*", "getrandom"]),
-        ("broker/server", &["synod-broker", "synod-benches", "synod-cli*"]),
-        ("broker", &["synod-simulator"]),
-        ("broker/simulator", &["synod-broker", "synod-cli*", "tokio*", "getrandom"]),
-        ("log/batch", &["synod-*", "tokio", "tokio-util"]),
-        (
-            "log",
-            &["synod-broker", "synod-cli*", "synod-paxos", "synod-wire", "tokio", "tokio-util"],
-        ),
-        (
-            "client/wire",
-            &["synod-broker", "synod-cli*", "synod-log", "synod-paxos", "tokio", "tokio-util"],
-        ),
-        ("client/security", &["synod-broker", "synod-cli*", "synod-log", "synod-node", "tokio*"]),
-        ("client/schemas", &["synod-*", "tokio*", "hyper*"]),
-        ("client/etcd", &["synod-*", "tokio*", "hyper*"]),
-        ("client", brokers),
-        ("client/core", brokers),
-        ("client/cli", brokers),
-        ("client/console", &["synod-broker", "synod-log", "synod-node", "synod-server"]),
-        ("benches", &["synod-paxos"]),
-    ] {
-        let text = fs::read_to_string(root().join(package).join("Cargo.toml")).expect("a manifest");
-        let manifest: toml::Table = text.parse().expect("TOML");
-        let dependencies = manifest.get("dependencies").and_then(|d| d.as_table());
-        for name in dependencies.into_iter().flat_map(toml::Table::keys) {
-            let is_forbidden = forbidden.iter().any(|rule| match rule.strip_suffix('*') {
-                Some(prefix) => name.starts_with(prefix),
-                None => name == rule,
-            });
-            if is_forbidden {
-                violations.push(format!("{package} must not depend on {name}"));
-            }
-        }
-    }
-    refuse(violations);
-}
-
-/// The modules of the broker's packages from the ground up. Each imports from the lines above its
-/// own alone, so there are no circles.
-const MODULES: [(&str, &[&str]); 4] = [
-    (
-        "log/src/",
-        &[
-            "waiting write_policy",
-            "batch config error fields file_names identity index_block key mmap mutex planted sync",
-            "log_error pieces random storage transactions",
-            "idle_files",
-            "descriptors epochs index journal memory producers rewrite start walk",
-            "snapshots",
-            "data_dir epochs_file os segment",
-            "bit_flip jobs reader",
-            "check compaction view",
-            "log",
-            "wal",
-        ],
-    ),
-    (
-        "broker/node/src/",
-        &[
-            "limits planted reply text",
-            "config security state_log",
-            "clock metadata",
-            "topic_metrics",
-            "memory",
-            "failure_detection kafka_config",
-            "compaction controller messages",
-            "partition",
-            "directory",
-            "calls",
-            "attached host",
-            "groups kv",
-            "metadata_quorum queues schedule transactions",
-            "routes",
-            "shard",
-        ],
-    ),
-    (
-        "broker/server/src/",
-        &[
-            "clock",
-            "limits metrics node_identity random timeline",
-            "fetch_sessions health memory share_sessions",
-            "handles net",
-            "security",
-            "http open_connections peers",
-            "fuzz redirects",
-            "broker",
-            "context kv_leader",
-            "api",
-            "clients",
-            "kv",
-            "run simulation",
-        ],
-    ),
-    ("broker/src/", &["config", "console demo logging mirror", "cli"]),
-];
-
-#[test]
-fn modules_import_downwards_only() {
-    let mut violations = Vec::new();
-    for File { path, text } in rust_files() {
-        let Some((root, lines)) = MODULES.iter().find(|(root, _)| path.starts_with(root)) else {
-            continue;
-        };
-        let place = |module: &str| lines.iter().position(|it| it.split(' ').any(|it| it == module));
-        let inside = &path[root.len()..];
-        let module = inside.split('/').next().unwrap_or_default().trim_end_matches(".rs");
-        if inside.contains("tests") || ["deprecated", "lib", "main"].contains(&module) {
-            continue;
-        }
-        let Some(own) = place(module) else {
-            violations.push(format!("{path}: {module} has no line in MODULES"));
-            continue;
-        };
-        let code = text.split("\n#[cfg(test)]\nmod tests {").next().unwrap_or_default();
-        for (index, line) in code.lines().enumerate() {
-            if line.contains("crate::{") {
-                violations.push(format!("{path}:{}: one `use` for each module", index + 1));
-            }
-            for imported in imported_modules(line.split("//").next().unwrap_or_default()) {
-                if ![module, "deprecated"].contains(&imported)
-                    && place(imported).is_none_or(|line| line >= own)
-                {
-                    let at = index + 1;
-                    violations.push(format!("{path}:{at}: {module} must not import {imported}"));
-                }
-            }
-        }
-    }
-    refuse(violations);
-}
-
-/// The modules of its own package that a line names.
-fn imported_modules(line: &str) -> impl Iterator<Item = &str> {
-    let is_name = |c: char| c.is_ascii_lowercase() || c == '_';
-    let named = line.match_indices("crate::").filter(|(at, _)| !line[..*at].ends_with('$'));
-    let ends = named.map(move |(at, name)| &line[at + name.len()..]);
-    ends.map(move |rest| &rest[..rest.find(|c| !is_name(c)).unwrap_or(rest.len())])
-        .filter(|name| !name.is_empty())
-}
-
-#[test]
 fn words_and_names_are_ours() {
     let mut violations = Vec::new();
     for File { path, text } in rust_files() {
@@ -320,7 +170,7 @@ fn words_and_names_are_ours() {
         {
             violations.push(format!("{path}: the name says nothing; name the noun it owns"));
         }
-        if path == "broker/tests/tidy.rs" {
+        if path == "broker/tests/tidy/main.rs" {
             continue;
         }
         for (index, line) in text.lines().enumerate() {

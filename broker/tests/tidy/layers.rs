@@ -1,0 +1,166 @@
+//! The layers of packages and modules.
+
+use std::fs;
+
+use super::{File, refuse, root, rust_files};
+
+#[test]
+fn packages_depend_downwards_only() {
+    let mut violations = Vec::new();
+    let brokers = &["synod-broker", "synod-log", "synod-node", "synod-paxos", "synod-server"][..];
+    let with_io =
+        &["synod-broker", "synod-cli*", "synod-server", "tokio*", "futures*", "getrandom"];
+    for (package, forbidden) in [
+        ("broker/paxos", &["*"][..]),
+        ("broker/node", with_io),
+        ("broker/node/cluster", with_io),
+        ("broker/node/groups", with_io),
+        ("broker/node/kv", with_io),
+        ("broker/node/queues", with_io),
+        ("broker/node/replica", with_io),
+        ("broker/mirror", &["synod-broker", "synod-cli*", "synod-server", "tokio*", "getrandom"]),
+        ("broker/server", &["synod-broker", "synod-benches", "synod-cli*"]),
+        ("broker", &["synod-simulator"]),
+        ("broker/simulator", &["synod-broker", "synod-cli*", "tokio*", "getrandom"]),
+        ("log/batch", &["synod-*", "tokio", "tokio-util"]),
+        (
+            "log",
+            &["synod-broker", "synod-cli*", "synod-paxos", "synod-wire", "tokio", "tokio-util"],
+        ),
+        (
+            "client/wire",
+            &["synod-broker", "synod-cli*", "synod-log", "synod-paxos", "tokio", "tokio-util"],
+        ),
+        ("client/security", &["synod-broker", "synod-cli*", "synod-log", "synod-node", "tokio*"]),
+        ("client/schemas", &["synod-*", "tokio*", "hyper*"]),
+        ("client/etcd", &["synod-*", "tokio*", "hyper*"]),
+        ("client", brokers),
+        ("client/core", brokers),
+        ("client/cli", brokers),
+        ("client/console", &["synod-broker", "synod-log", "synod-node", "synod-server"]),
+        ("benches", &["synod-paxos"]),
+    ] {
+        let text = fs::read_to_string(root().join(package).join("Cargo.toml")).expect("a manifest");
+        let manifest: toml::Table = text.parse().expect("TOML");
+        let dependencies = manifest.get("dependencies").and_then(|d| d.as_table());
+        for name in dependencies.into_iter().flat_map(toml::Table::keys) {
+            let is_forbidden = forbidden.iter().any(|rule| match rule.strip_suffix('*') {
+                Some(prefix) => name.starts_with(prefix),
+                None => name == rule,
+            });
+            if is_forbidden {
+                violations.push(format!("{package} must not depend on {name}"));
+            }
+        }
+    }
+    refuse(violations);
+}
+
+/// The modules of the broker's packages from the ground up. Each imports from the lines above its
+/// own alone, so there are no circles.
+const MODULES: &[(&str, &[&str])] = &[
+    (
+        "log/src/",
+        &[
+            "waiting write_policy",
+            "batch config error fields file_names identity index_block key mmap mutex planted sync",
+            "log_error pieces random storage transactions",
+            "idle_files",
+            "descriptors epochs index journal memory producers rewrite start walk",
+            "snapshots",
+            "data_dir epochs_file os segment",
+            "bit_flip jobs reader",
+            "check compaction view",
+            "log",
+            "wal",
+        ],
+    ),
+    (
+        "broker/node/cluster/src/",
+        &[
+            "limits planted reply text",
+            "config security state_log",
+            "clock metadata",
+            "failure_detection kafka_config",
+            "controller",
+        ],
+    ),
+    (
+        "broker/node/replica/src/",
+        &[
+            "compaction messages topic_metrics write_policy",
+            "memory",
+            "partition",
+            "directory",
+            "calls",
+            "attached host",
+            "metadata_quorum",
+            "shard testing",
+        ],
+    ),
+    ("broker/node/groups/src/", &["groups", "transactions"]),
+    ("broker/node/queues/src/", &["queues schedule"]),
+    (
+        "broker/server/src/",
+        &[
+            "clock",
+            "limits metrics node_identity random timeline",
+            "fetch_sessions health memory share_sessions",
+            "handles net",
+            "security",
+            "http open_connections peers",
+            "fuzz redirects",
+            "broker",
+            "context kv_leader",
+            "api",
+            "clients",
+            "kv",
+            "run simulation",
+        ],
+    ),
+    ("broker/src/", &["config", "console demo logging", "cli"]),
+];
+
+#[test]
+fn modules_import_downwards_only() {
+    let mut violations = Vec::new();
+    for File { path, text } in rust_files() {
+        let Some((root, lines)) = MODULES.iter().find(|(root, _)| path.starts_with(root)) else {
+            continue;
+        };
+        let place = |module: &str| lines.iter().position(|it| it.split(' ').any(|it| it == module));
+        let inside = &path[root.len()..];
+        let module = inside.split('/').next().unwrap_or_default().trim_end_matches(".rs");
+        if inside.contains("tests") || ["deprecated", "lib", "main"].contains(&module) {
+            continue;
+        }
+        let Some(own) = place(module) else {
+            violations.push(format!("{path}: {module} has no line in MODULES"));
+            continue;
+        };
+        let code = text.split("\n#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+        for (index, line) in code.lines().enumerate() {
+            if line.contains("crate::{") {
+                violations.push(format!("{path}:{}: one `use` for each module", index + 1));
+            }
+            for imported in imported_modules(line.split("//").next().unwrap_or_default()) {
+                if ![module, "deprecated"].contains(&imported)
+                    && place(imported).is_none_or(|line| line >= own)
+                {
+                    let at = index + 1;
+                    violations.push(format!("{path}:{at}: {module} must not import {imported}"));
+                }
+            }
+        }
+    }
+    refuse(violations);
+}
+
+/// The modules of its own package that a line names.
+fn imported_modules(line: &str) -> impl Iterator<Item = &str> {
+    let is_name = |c: char| c.is_ascii_lowercase() || c == '_';
+    let named = line.match_indices("crate::").filter(|(at, _)| !line[..*at].ends_with('$'));
+    let ends = named.map(move |(at, name)| &line[at + name.len()..]);
+    ends.map(move |rest| &rest[..rest.find(|c| !is_name(c)).unwrap_or(rest.len())])
+        .filter(|name| !name.is_empty())
+}
