@@ -10,11 +10,11 @@ use super::compaction::{COMPACTED_ID, COMPACTED_KEY, COMPACTED_TOPIC, RETENTION,
 use super::groups::{OFFSETS_ID, OFFSETS_PARTITIONS, is_of_groups};
 use super::kv::{FENCED_TOPIC, KV_TOPICS, LOCK, STORE_KEY};
 use super::mirror::is_mirrored;
-use super::options::Options;
 use super::process::Input;
 use super::queues::{JOBS_KEY, is_of_queues};
 use super::scheduled::{SOURCE_KEY, is_of_schedules};
 use super::transactions::{self, DATA_ID, DATA_TOPIC, STATE_ID, is_transacted};
+use super::workload::Workload;
 use super::world::{Event, World};
 use synod_node::controller::request::{
     ChangeReplicas, CreateTopics, NewReplicas, NewTopic, TopicRef,
@@ -50,7 +50,7 @@ impl World {
     /// Has the lasting topic created, and others created and deleted.
     pub(crate) fn administer(&mut self) {
         self.agenda.add(self.now + INTERVAL, Event::Administer);
-        if self.options.moves {
+        if self.options.workload.moves {
             self.operate();
         }
         self.trim_schedules();
@@ -68,13 +68,13 @@ impl World {
             let lasting = (key_of(0).topic, "lasting", count, self.options.replica_count);
             return self.ask(create(lasting));
         }
-        let Options { groups, queues, scheduled, mirrors, .. } = self.options;
-        let needs_offsets = groups || queues || scheduled || mirrors;
+        let Workload { queues, scheduled, mirrors, .. } = self.options.workload;
+        let needs_offsets = self.options.groups || queues || scheduled || mirrors;
         if needs_offsets && !self.has_offsets_topic() {
             let (count, replicas) = (OFFSETS_PARTITIONS as i32, self.options.replica_count);
             return self.ask(create((OFFSETS_ID, OFFSETS_TOPIC, count, replicas)));
         }
-        if self.options.transacts && !self.controller.has_topic(DATA_TOPIC) {
+        if self.options.workload.transacts && !self.controller.has_topic(DATA_TOPIC) {
             let (count, replicas) = (transactions::PARTITIONS as i32, self.options.replica_count);
             let topic = match self.controller.has_topic(TRANSACTIONS_TOPIC) {
                 false => (STATE_ID, TRANSACTIONS_TOPIC, count, replicas),
@@ -82,14 +82,15 @@ impl World {
             };
             return self.ask(create(topic));
         }
-        let missing =
-            KV_TOPICS.iter().find(|it| self.options.kv && !self.controller.has_topic(it.1));
+        let missing = KV_TOPICS
+            .iter()
+            .find(|it| self.options.workload.kv && !self.controller.has_topic(it.1));
         if let Some((key, name)) = missing {
             let configs = if *name == FENCED_TOPIC { &[("fence.lock", LOCK)][..] } else { &[] };
             return self
                 .ask(create_with((key.topic, name, 1, self.options.replica_count), configs));
         }
-        if self.options.compacts && !self.controller.has_topic(COMPACTED_TOPIC) {
+        if self.options.workload.compacts && !self.controller.has_topic(COMPACTED_TOPIC) {
             let topic = (COMPACTED_ID, COMPACTED_TOPIC, 1, self.options.replica_count);
             let retention_ms = (RETENTION / MS).to_string();
             return self.ask(create_with(topic, &[("delete.retention.ms", &retention_ms)]));
@@ -122,7 +123,7 @@ impl World {
             true => !self.controller.has_moved_replicas() && !self.controller.is_moving(),
             false => self.now >= self.admin.move_due,
         };
-        if self.options.moves && self.healed_at.is_none() && is_due {
+        if self.options.workload.moves && self.healed_at.is_none() && is_due {
             self.admin.move_due = self.now + self.random.range(50 * MS, SECOND);
             let ask = self.next_move();
             self.ask(ask);
@@ -164,7 +165,7 @@ impl World {
         let broker = self.random.index(self.machines.len());
         let up =
             (broker..self.machines.len()).chain(0..broker).find(|it| self.machines[*it].is_up());
-        let broker = up.filter(|_| self.options.moves).unwrap_or(broker);
+        let broker = up.filter(|_| self.options.workload.moves).unwrap_or(broker);
         let at = self.now + self.random.range(100, MS);
         self.agenda.add(at, Event::Input { broker, pid: None, input: Input::Ask(request) });
     }
@@ -182,7 +183,7 @@ impl World {
         }
         if news.created.iter().any(|key| is_transacted(*key)) {
             self.begin_transactions();
-            if self.options.third_party {
+            if self.options.workload.third_party {
                 self.begin_third_party();
             }
         }
@@ -191,7 +192,7 @@ impl World {
         }
         if news.created.contains(&COMPACTED_KEY) {
             self.begin_compaction();
-            if self.options.third_party {
+            if self.options.workload.third_party {
                 self.begin_third_party_on_compacted();
             }
         }

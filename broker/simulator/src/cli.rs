@@ -15,6 +15,7 @@ use super::run::{Outcome, Run};
 use super::schedule::{Schedule, calm_hour};
 use super::shrink::shrink;
 use super::violation::Violation;
+use super::workload::Workload;
 
 /// Run the broker's replication, log and recovery code in a deterministic simulation.
 #[derive(Debug, Parser)]
@@ -39,40 +40,8 @@ pub(crate) struct Arguments {
     /// Inject every bug in turn, and report which seed or schedule detects it.
     #[arg(long)]
     bugs: bool,
-    /// Let the real controller assign leaders, instead of a script.
-    #[arg(long)]
-    governed: bool,
-    /// Enable the shared write-ahead log.
-    #[arg(long, alias = "carries")]
-    wal: bool,
-    /// Run transactional producers, with the real controller.
-    #[arg(long)]
-    transacts: bool,
-    /// Model the producers of librdkafka and the Java client, including transactions.
-    #[arg(long)]
-    third_party: bool,
-    /// Run KV store clients (keys, watches, locks), with the real controller.
-    #[arg(long)]
-    kv: bool,
-    /// Add a compacted topic, with the real controller.
-    #[arg(long)]
-    compacts: bool,
-    /// Run share groups with ordering, backoff and dead letters, with the real controller.
-    #[arg(long)]
-    queues: bool,
-    /// Schedule, replace and cancel records, with the real controller.
-    #[arg(long)]
-    scheduled: bool,
-    /// Copy a modelled source, and promote the copy, with the real controller.
-    #[arg(long)]
-    mirrors: bool,
-    /// Delete and restore the topics of the other workloads, with the real controller.
-    #[arg(long)]
-    undeletes: bool,
-    /// Disable membership changes and reassignments. A script assigns leaders unless another flag
-    /// enables the real controller.
-    #[arg(long)]
-    still: bool,
+    #[command(flatten)]
+    workload: Workload,
     /// Grow a cluster to this many brokers, fail some, and check that it recovers.
     #[arg(long, value_name = "BROKERS", value_parser = clap::value_parser!(u16).range(8..))]
     grow: Option<u16>,
@@ -137,24 +106,7 @@ pub(crate) fn run_of(arguments: &Arguments) -> Option<Run> {
     });
     let scale = if arguments.small { Scale::Small } else { Scale::Large };
     let (bug, printed) = (arguments.bug, arguments.trace);
-    Some(Run { bug, kept, printed, ..run_as_told(arguments, arguments.seed?, scale) })
-}
-
-/// A seed's run with what there is to be in it.
-fn run_as_told(arguments: &Arguments, seed: u64, scale: Scale) -> Run {
-    let Arguments { governed, wal, transacts, third_party, kv, compacts, still, .. } = *arguments;
-    let run = Run { third_party, queues: arguments.queues, ..Run::new(seed, scale) };
-    let run = Run { scheduled: arguments.scheduled, mirrors: arguments.mirrors, ..run };
-    Run {
-        governed,
-        wal,
-        transacts,
-        kv,
-        compacts,
-        moves: !still,
-        undeletes: arguments.undeletes,
-        ..run
-    }
+    Some(Run { bug, kept, printed, ..Run::new(arguments.seed?, scale, arguments.workload) })
 }
 
 fn run_one(run: &Run) -> bool {
@@ -247,7 +199,7 @@ fn sweep(scale: Scale, arguments: &Arguments) -> bool {
                     if seed > arguments.start && seed.is_multiple_of(500) {
                         eprintln!("at seed {seed}");
                     }
-                    let run = run_as_told(arguments, seed, scale);
+                    let run = Run::new(seed, scale, arguments.workload);
                     let outcome = run.execute();
                     events.fetch_add(outcome.event_count, Ordering::Relaxed);
                     acked.fetch_add(outcome.acked_count as u64, Ordering::Relaxed);
@@ -326,14 +278,20 @@ fn prove(bug: Bug, scale: Scale, arguments: &Arguments) -> bool {
 /// The first seed that finds a planted bug: one that breaks an invariant only because of it.
 pub(crate) fn find(bug: Bug, scale: Scale, seeds: std::ops::Range<u64>) -> Option<(u64, Outcome)> {
     seeds.into_iter().find_map(|seed| {
-        let (governed, wal) = (bug.is_of_controller(), bug.is_of_wal());
-        let kv = bug.is_of_kv();
-        let (transacts, compacts) = (bug.is_of_transactions(), bug.is_of_compaction());
-        let run = Run { third_party: bug.is_of_third_party(), ..Run::new(seed, scale) };
-        let run = Run { queues: bug.is_of_queues(), scheduled: bug.is_of_schedules(), ..run };
-        let run = Run { mirrors: bug.is_of_mirrors(), ..run };
-        let moves = bug.is_of_replicas() || run.third_party;
-        let clean = Run { governed, wal, transacts, kv, compacts, moves, ..run };
+        let workload = Workload {
+            governed: bug.is_of_controller(),
+            wal: bug.is_of_wal(),
+            transacts: bug.is_of_transactions(),
+            third_party: bug.is_of_third_party(),
+            kv: bug.is_of_kv(),
+            compacts: bug.is_of_compaction(),
+            queues: bug.is_of_queues(),
+            scheduled: bug.is_of_schedules(),
+            mirrors: bug.is_of_mirrors(),
+            undeletes: false,
+            moves: bug.is_of_replicas() || bug.is_of_third_party(),
+        };
+        let clean = Run::new(seed, scale, workload);
         let outcome = Run { bug: Some(bug), ..clean.clone() }.execute();
         let found = outcome.violation.is_some() && clean.execute().violation.is_none();
         found.then_some((seed, outcome))

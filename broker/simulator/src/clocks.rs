@@ -13,7 +13,7 @@ impl World {
         // Records are safe from retention only while most clocks are right.
         let broker = if self.options.has_retention() { 0 } else { broker };
         let clock = &mut self.machines[broker].clock_ms;
-        *clock = match self.options.scheduled {
+        *clock = match self.options.workload.scheduled {
             // A record whose delay counts from a time years ahead would outlast the run.
             true => FIRST_TIMESTAMP + by_ms % 4 * 1_000,
             false => clock.saturating_add(by_ms),
@@ -29,7 +29,9 @@ impl World {
         process.system_ms = system_ms;
         let is_new = process.clock.is_none();
         // Where peers can outvote a clock that is ahead, the saved time gives no help.
-        let has_peers = options.founder_count >= 3 && !options.scripted && !options.moves;
+        let has_peers = options.founder_count >= 3
+            && !options.workload.is_scripted()
+            && !options.workload.moves;
         let saved_ms = if has_peers { true_ms.max(system_ms) } else { true_ms };
         let new = || Clock::new(mono_ms, system_ms, Some(saved_ms));
         let clock = process.clock.get_or_insert_with(new);
@@ -55,14 +57,14 @@ mod tests {
     use crate::bug::Bug;
     use crate::fault::Fault;
     use crate::invariants::s19_deletion;
-    use crate::options::Scale;
     use crate::run::Run;
+    use crate::workload::Workload;
 
     #[test]
     #[ignore = "slow"]
     fn wrong_clock_deletes_fresh_records_only_if_it_is_believed() {
         for broker_count in [1, 3] {
-            let runs = (0..).map(|seed| Run { governed: true, ..Run::new(seed, Scale::Small) });
+            let runs = (0..).map(|seed| Run::small(seed, Workload::GOVERNED));
             let runs = runs.filter(|run| {
                 run.options().has_retention()
                     && run.options().broker_count == broker_count

@@ -104,7 +104,8 @@ impl World {
     /// Whether a packet was on its way to a process before the one that runs on an older copy now:
     /// that one has connections of its own, and none to who is down.
     pub(crate) fn is_refused(&mut self, from: usize, to: usize) -> bool {
-        let is_up = self.options.scripted || self.machines[from].introduction().is_some();
+        let is_up =
+            self.options.workload.is_scripted() || self.machines[from].introduction().is_some();
         self.machines[to].put_aside.is_some() && !(is_up && self.are_acquainted(from, to))
     }
 

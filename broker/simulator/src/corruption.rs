@@ -75,7 +75,7 @@ impl World {
         if machine.is_up() || machine.put_aside.is_some() {
             return;
         }
-        if self.options.wal && place.is_multiple_of(4) {
+        if self.options.workload.wal && place.is_multiple_of(4) {
             return self.corrupt_wal(broker, corruption, place / 4);
         }
         let id = node(broker);
@@ -174,7 +174,7 @@ impl World {
         let Some(stored) = pick_stored(&machine.storage, METADATA_KEY, mark, place >> 8) else {
             return;
         };
-        let has_peers = !self.options.moves && self.machines.len() >= 3;
+        let has_peers = !self.options.workload.moves && self.machines.len() >= 3;
         let corruption = if has_peers { corruption } else { Corruption::BitFlip };
         let within = (place >> 24) % stored.size;
         // The leader epoch of the last batch is corrected only by `synod log repair`.

@@ -93,7 +93,7 @@ impl World {
         let founders = self.options.founder_count;
         let was_founder =
             self.invariants.known_voters.has_other_directory(node(broker), own.directory);
-        if self.options.moves
+        if self.options.workload.moves
             && (broker >= founders
                 || founders == 1
                 || was_founder

@@ -75,6 +75,7 @@ mod trace;
 mod transactions;
 mod undelete;
 mod violation;
+mod workload;
 mod world;
 
 pub use cli::main;

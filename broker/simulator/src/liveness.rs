@@ -46,7 +46,8 @@ const NAME_EQUAL: &str = "liveness: equal replicas";
 impl World {
     /// Heals, unless the operator has yet to bring a move about and still has time for it.
     pub(crate) fn heal_once_moved(&mut self) {
-        let is_owed = self.options.moves && !self.controller.has_moved(self.machines.len());
+        let is_owed =
+            self.options.workload.moves && !self.controller.has_moved(self.machines.len());
         if is_owed && self.now - self.options.horizon < MOVE_LIMIT {
             // Where much is lost, a cluster may not even have formed.
             self.network.heal(self.now);
@@ -100,12 +101,12 @@ impl World {
                 self.partition_keys().chain([METADATA_KEY]).any(|key| self.is_corrupt(key));
             let enough = match self.options.replica_count as u32 {
                 // One of two goes on alone; the other may have to be copied again.
-                2 if self.options.moves => 1,
+                2 if self.options.workload.moves => 1,
                 count => count / 2 + 1,
             };
             let awaits_more = self.options.tuning.min_in_sync > enough;
             // A topic may have to be restored first.
-            let takes_longer = corrupted || awaits_more || self.options.undeletes;
+            let takes_longer = corrupted || awaits_more || self.options.workload.undeletes;
             let limit = if takes_longer { REPAIR_LIMIT } else { PROBE_LIMIT };
             demand(NAME_PROBE, since <= limit, || self.describe())?;
             // Who lags catches up only where the load leaves capacity, and a majority that keeps up
@@ -170,7 +171,7 @@ impl World {
     fn replicated(&self) -> Vec<(PartitionKey, Vec<NodeId>)> {
         let assignments = self.controller.assignments();
         let mut all: Vec<_> = assignments.map(|(key, a)| (key, a.voters.clone())).collect();
-        if !self.options.scripted {
+        if !self.options.workload.is_scripted() {
             let may_join = self.controller.image().has_level(GROWTH_LEVEL);
             let count = if may_join { self.machines.len() } else { self.options.founder_count };
             all.push((METADATA_KEY, (0..count).map(node).collect()));
@@ -324,7 +325,7 @@ impl World {
 
     /// Few new rounds for each fault; the heal is one more.
     fn check_rounds(&self) -> Checked {
-        if self.options.scripted {
+        if self.options.workload.is_scripted() {
             return Ok(());
         }
         // Where packets are lost all the time, each loss is a fault of its own.

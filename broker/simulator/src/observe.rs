@@ -62,7 +62,7 @@ impl World {
     /// Whether a broker runs on an older copy of its disk: what that holds counts for nothing, as
     /// long as nobody listens to it.
     fn is_set_back(&self, broker: usize) -> bool {
-        !self.options.scripted && self.machines[broker].put_aside.is_some()
+        !self.options.workload.is_scripted() && self.machines[broker].put_aside.is_some()
     }
 
     /// Looks at the replicas that have begun, before anything else of them is noted.

@@ -13,6 +13,7 @@ use super::fault::FaultKind;
 use super::options::Options;
 use super::process::{machine_of, node};
 use super::violation::{Violation, demand};
+use super::workload::Workload;
 use super::world::{Event, World};
 
 impl World {
@@ -152,7 +153,7 @@ pub(crate) fn grow(seed: u64, count: usize) -> Result<u64, Violation> {
     let mut options = Options {
         founder_count: 3,
         partition_count: count,
-        moves: true,
+        workload: Workload::MOVING,
         ..Options::calm(count, 3)
     };
     (options.load.producer_count, options.load.pause) = (4, (10 * MS, 50 * MS));

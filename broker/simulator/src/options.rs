@@ -5,6 +5,7 @@ use synod_log::random::Random;
 use super::agenda::{MS, Micros, SECOND};
 use super::fault::FaultKind;
 use super::network::Weather;
+use super::workload::Workload;
 
 /// How much work one seed is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,10 +37,7 @@ pub(crate) struct Options {
     /// The kinds of faults that strike, and the mean time between two.
     pub(crate) faults: Vec<FaultKind>,
     pub(crate) fault_interval: Micros,
-    /// Leaders are assigned by a script and not by the brokers' own controller.
-    pub(crate) scripted: bool,
-    /// Brokers write small appends to the WAL.
-    pub(crate) wal: bool,
+    pub(crate) workload: Workload,
     /// The script assigns leaders at random, too.
     pub(crate) errs: bool,
     /// Topics are created and deleted beside the one that is there all the time.
@@ -48,28 +46,10 @@ pub(crate) struct Options {
     pub(crate) trims: bool,
     /// Consumers form groups; with the real controller only.
     pub(crate) groups: bool,
-    /// Producers write in transactions; with the real controller only.
-    pub(crate) transacts: bool,
-    /// Producers behave as librdkafka and Java's client do; with transactions only.
-    pub(crate) third_party: bool,
-    /// Clients use keys, watches and locks, with the real controller.
-    pub(crate) kv: bool,
-    /// There is a compacted topic; with the real controller only.
-    pub(crate) compacts: bool,
-    /// Share groups consume jobs; with the real controller only.
-    pub(crate) queues: bool,
-    /// Records are scheduled; with the real controller only.
-    pub(crate) scheduled: bool,
-    /// A topic is a mirror; with the real controller only.
-    pub(crate) mirrors: bool,
-    /// Topics are deleted and restored; with the real controller only.
-    pub(crate) undeletes: bool,
     /// Brokers take no spurious turns, and scrub an intact disk less often.
     pub(crate) is_lean: bool,
     /// Brokers lose their page cache at every tick.
     pub(crate) drops_page_cache: bool,
-    /// Partitions get other replicas; with the real controller only.
-    pub(crate) moves: bool,
     /// A log of a replicated state that is larger than this may be written again.
     pub(crate) small_log_size: u64,
     /// Brokers forget producers that rest for a few seconds, and some rest for longer.
@@ -131,23 +111,13 @@ impl Options {
             },
             faults: Vec::new(),
             fault_interval: SECOND,
-            scripted: false,
-            wal: false,
+            workload: Workload::GOVERNED,
             errs: false,
             forgets_producers: false,
             small_log_size: 1 << 20,
             groups: false,
-            transacts: false,
-            third_party: false,
-            kv: false,
-            compacts: false,
-            queues: false,
-            scheduled: false,
-            mirrors: false,
-            undeletes: false,
             is_lean: false,
             drops_page_cache: false,
-            moves: false,
             passing_topics: false,
             trims: false,
         }
@@ -156,7 +126,7 @@ impl Options {
     /// Whether topics have a retention of a week, which only a wrong clock can reach.
     /// The records of the additional workloads are dated 1970.
     pub(crate) fn has_retention(&self) -> bool {
-        self.faults.contains(&FaultKind::Clock) && !self.is_lean && !self.transacts
+        self.faults.contains(&FaultKind::Clock) && !self.is_lean && !self.workload.transacts
     }
 
     /// The same with at most three founders, few clients and no TLS, for runs about a service. They
@@ -189,7 +159,6 @@ impl Options {
             broker_count,
             replica_count,
             tuning,
-            moves: true,
             upgrades: random.chance(20),
             horizon: self.horizon + 2 * SECOND,
             ..self
@@ -226,24 +195,14 @@ impl Options {
             tuning: tuning(&mut random, replica_count),
             faults,
             fault_interval: random.pick(&[150, 300, 600, 1200]) * MS,
-            scripted: true,
-            wal: false,
+            workload: Workload::SCRIPTED,
             errs: random.chance(30),
             trims: random.chance(30),
             forgets_producers: random.chance(25),
             passing_topics: random.chance(40),
             small_log_size: random.pick(&[200, 1_000, 5_000, 1 << 20]),
             groups: random.chance(60),
-            transacts: false,
-            third_party: false,
-            kv: false,
-            compacts: false,
-            queues: false,
-            scheduled: false,
-            mirrors: false,
-            undeletes: false,
             is_lean: false,
-            moves: false,
         }
     }
 }

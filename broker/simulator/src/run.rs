@@ -13,6 +13,7 @@ use super::fault::{Planned, plan};
 use super::invariants::s26_queues::Ledger;
 use super::options::{Options, Scale};
 use super::violation::Violation;
+use super::workload::Workload;
 use super::world::World;
 
 /// Simulated time after which a run counts as endless.
@@ -29,28 +30,7 @@ pub(crate) struct Run {
     pub(crate) bug: Option<Bug>,
     /// Which of the seed's faults strike, by their number; `None`: all.
     pub(crate) kept: Option<Vec<usize>>,
-    /// The brokers' own controller assigns leaders, not a script.
-    pub(crate) governed: bool,
-    /// Small appends go to the WAL.
-    pub(crate) wal: bool,
-    /// Producers write in transactions. The real controller assigns leaders then.
-    pub(crate) transacts: bool,
-    /// Producers behave as librdkafka and Java's client do. This includes `transacts`.
-    pub(crate) third_party: bool,
-    /// Clients use keys, watches and locks, with the real controller.
-    pub(crate) kv: bool,
-    /// There is a compacted topic. The real controller assigns leaders then.
-    pub(crate) compacts: bool,
-    /// Share groups consume jobs, with the real controller.
-    pub(crate) queues: bool,
-    /// Records are scheduled, with the real controller.
-    pub(crate) scheduled: bool,
-    /// A topic is a mirror, with the real controller.
-    pub(crate) mirrors: bool,
-    /// Topics are deleted and restored, with the real controller.
-    pub(crate) undeletes: bool,
-    /// Brokers come and go; replicas and voters move. The real controller assigns leaders then.
-    pub(crate) moves: bool,
+    pub(crate) workload: Workload,
     pub(crate) printed: bool,
 }
 
@@ -76,55 +56,30 @@ pub(crate) struct Outcome {
 }
 
 impl Run {
-    pub(crate) fn new(seed: u64, scale: Scale) -> Run {
-        Run {
-            seed,
-            scale,
-            bug: None,
-            kept: None,
-            governed: false,
-            wal: false,
-            transacts: false,
-            third_party: false,
-            kv: false,
-            compacts: false,
-            queues: false,
-            scheduled: false,
-            mirrors: false,
-            undeletes: false,
-            moves: false,
-            printed: false,
-        }
+    pub(crate) fn new(seed: u64, scale: Scale, workload: Workload) -> Run {
+        Run { seed, scale, workload, bug: None, kept: None, printed: false }
     }
 
-    /// What the run is like.
+    #[cfg(test)]
+    pub(crate) fn small(seed: u64, workload: Workload) -> Run {
+        Run::new(seed, Scale::Small, workload)
+    }
+
+    /// The parameters that the seed generates for the workload.
     pub(crate) fn options(&self) -> Options {
-        let Run { governed, wal, third_party, kv, compacts, moves, .. } = *self;
-        let transacts = self.transacts || third_party;
-        let mut drawn = Options::draw(self.seed, self.scale);
-        drawn.is_lean = self.queues || self.scheduled || self.mirrors || self.undeletes;
+        let mut workload = self.workload;
+        workload.transacts |= workload.third_party;
+        let mut drawn = Options { workload, ..Options::draw(self.seed, self.scale) };
+        drawn.is_lean =
+            workload.queues || workload.scheduled || workload.mirrors || workload.undeletes;
         // A full disk would purge the topics that the workloads need.
-        drawn.faults.retain(|it| !self.undeletes || *it != FaultKind::DiskFull);
+        drawn.faults.retain(|it| !workload.undeletes || *it != FaultKind::DiskFull);
         if drawn.is_lean && self.scale == Scale::Small && self.seed % 20 != 19 {
             drawn = drawn.focused();
         }
-        let scripted = ![governed, transacts, kv, compacts, moves, drawn.is_lean].contains(&true);
-        let options = Options {
-            scripted,
-            wal,
-            transacts,
-            kv,
-            compacts,
-            queues: self.queues,
-            scheduled: self.scheduled,
-            mirrors: self.mirrors,
-            undeletes: self.undeletes,
-            third_party,
-            // They retry for longer than such brokers remember them.
-            forgets_producers: drawn.forgets_producers && !third_party,
-            ..drawn
-        };
-        if moves { options.moving(self.seed) } else { options }
+        // Third-party producers retry for longer than such brokers remember them.
+        drawn.forgets_producers &= !workload.third_party;
+        if workload.moves { drawn.moving(self.seed) } else { drawn }
     }
 
     /// Everything that goes wrong in this run.
@@ -186,39 +141,7 @@ impl fmt::Display for Run {
         if self.scale == Scale::Small {
             f.write_str(" --small")?;
         }
-        if self.wal {
-            f.write_str(" --wal")?;
-        }
-        if self.governed {
-            f.write_str(" --governed")?;
-        }
-        if self.transacts {
-            f.write_str(" --transacts")?;
-        }
-        if self.third_party {
-            f.write_str(" --third-party")?;
-        }
-        if self.kv {
-            f.write_str(" --kv")?;
-        }
-        if self.compacts {
-            f.write_str(" --compacts")?;
-        }
-        if self.queues {
-            f.write_str(" --queues")?;
-        }
-        if self.scheduled {
-            f.write_str(" --scheduled")?;
-        }
-        if self.mirrors {
-            f.write_str(" --mirrors")?;
-        }
-        if self.undeletes {
-            f.write_str(" --undeletes")?;
-        }
-        if !self.moves {
-            f.write_str(" --still")?;
-        }
+        write!(f, "{}", self.workload)?;
         if let Some(bug) = self.bug {
             write!(f, " --bug {}", bug.name())?;
         }

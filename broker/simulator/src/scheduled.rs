@@ -124,7 +124,7 @@ impl World {
 
     /// Looks at a broker after its turn.
     pub(crate) fn observe_schedules(&mut self, broker: usize) -> Checked {
-        if !self.options.scheduled {
+        if !self.options.workload.scheduled {
             return Ok(());
         }
         let Some(process) = &self.machines[broker].process else { return Ok(()) };

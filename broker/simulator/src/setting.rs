@@ -54,8 +54,8 @@ impl Setting {
         config.chosen =
             vec!["groups.offsets_replication_factor", "transactions.state_replication_factor"];
         config.deleted_topic_retention =
-            if options.undeletes { Duration::MAX } else { Duration::ZERO };
-        if options.moves {
+            if options.workload.undeletes { Duration::MAX } else { Duration::ZERO };
+        if options.workload.moves {
             config.broker_replacement_delay = Duration::from_millis(500);
         }
         config
@@ -65,8 +65,8 @@ impl Setting {
         for (name, ms) in [("session.timeout", "1000"), ("assignment.interval", "50")] {
             config.group_defaults.insert(format!("group.consumer.{name}.ms"), ms.into());
         }
-        config.storage.carrier_size.0 = u64::from(options.wal);
-        if options.scheduled || options.has_retention() {
+        config.storage.carrier_size.0 = u64::from(options.workload.wal);
+        if options.workload.scheduled || options.has_retention() {
             config.storage.retention_check_interval = Duration::from_millis(500);
         }
         let config = Arc::new(config);

@@ -84,7 +84,7 @@ impl World {
             Fault::Corruption { broker, corruption, place, down } => {
                 self.end(broker, true, Some(down));
                 match Target::of(place) {
-                    Target::Metadata if !self.options.scripted => {
+                    Target::Metadata if !self.options.workload.is_scripted() => {
                         self.corrupt_metadata(broker, corruption, place);
                     }
                     Target::AllReplicas
@@ -96,7 +96,10 @@ impl World {
             Fault::OlderCopy { broker, lasts } => self.copy_disk(broker, lasts),
             Fault::Clock { broker, by_ms } => self.shift_clock(broker, by_ms),
             Fault::AssignLeader { partition, voter, repeats } => {
-                if self.options.scripted && self.options.errs && self.healed_at.is_none() {
+                if self.options.workload.is_scripted()
+                    && self.options.errs
+                    && self.healed_at.is_none()
+                {
                     self.assign_leader_needlessly(partition, voter, repeats);
                 }
             }
@@ -108,7 +111,7 @@ impl World {
     /// between them refused connections.
     pub(crate) fn part(&mut self, links: &[(usize, usize)]) {
         self.network.cut(links);
-        if self.options.scripted || self.random.chance(50) {
+        if self.options.workload.is_scripted() || self.random.chance(50) {
             return;
         }
         for (from, to) in links.iter().filter(|(from, to)| links.contains(&(*to, *from))) {
@@ -126,7 +129,10 @@ impl World {
     }
 
     fn cut_leader_off(&mut self, partition: u64, lasts: Micros) {
-        let count = match self.options.queues || self.options.scheduled || self.options.mirrors {
+        let count = match self.options.workload.queues
+            || self.options.workload.scheduled
+            || self.options.workload.mirrors
+        {
             true => self.controller.assignments().count(),
             false => self.options.partition_count,
         };
@@ -255,7 +261,7 @@ impl World {
         }
         self.last_pid += 1;
         let pid = self.last_pid;
-        if !self.options.scripted {
+        if !self.options.workload.is_scripted() {
             return self.claim(broker, pid);
         }
         let is_known = machine.put_aside.is_none();
@@ -287,7 +293,7 @@ impl World {
         self.turn(broker, Vec::new())?;
         let first = self.now + self.random.range(MS, 100 * MS);
         self.agenda.add(first, Event::Tick { broker, pid });
-        if self.options.scripted {
+        if self.options.workload.is_scripted() {
             let first = self.now + self.random.range(0, 20 * MS);
             self.agenda.add(first, Event::Heartbeat { broker, pid });
         }
@@ -324,7 +330,7 @@ impl World {
         let mut others = self.machines.iter().filter(|other| other.broker != broker);
         let knows = |it: &Machine| it.identity.is_some() && it.put_aside.is_none();
         let is_new = machine.identity.is_none() || !others.any(knows);
-        if machine.put_aside.is_some() || !self.options.scripted && is_new {
+        if machine.put_aside.is_some() || !self.options.workload.is_scripted() && is_new {
             return;
         }
         self.end(broker, true, None);

@@ -10,6 +10,7 @@ use super::options::{Options, Scale};
 use super::run::{Outcome, Run};
 use super::schedule::{Schedule, Shape, calm_hour};
 use super::shrink::shrink;
+use super::workload::Workload;
 
 /// Seeds that every change has to survive. `docs/internals/testing.md` has the long sweeps.
 const SEED_COUNT: u64 = 24;
@@ -35,6 +36,11 @@ fn all_hold(runs: impl IntoIterator<Item = Run>) {
     }
 }
 
+/// Runs the first seeds, each with the workload that is chosen for it.
+fn sweep(workload: impl Fn(u64) -> Workload) {
+    all_hold((0..WORKLOAD_SEED_COUNT).map(|seed| Run::small(seed, workload(seed))));
+}
+
 fn holds(run: &Run) -> Outcome {
     let outcome = run.execute();
     if let Some(violation) = &outcome.violation {
@@ -46,39 +52,41 @@ fn holds(run: &Run) -> Outcome {
 #[test]
 #[ignore = "slow"]
 fn seeds_that_failed_once_do_not_again() {
-    let scripted = SEEDS.map(|seed| Run::new(seed, Scale::Small));
-    let governed =
-        GOVERNED_SEEDS.map(|seed| Run { governed: true, ..Run::new(seed, Scale::Small) });
+    let scripted = SEEDS.map(|seed| Run::small(seed, Workload::SCRIPTED));
+    let governed = GOVERNED_SEEDS.map(|seed| Run::small(seed, Workload::GOVERNED));
     let with_wal =
-        WAL_SEEDS.map(|seed| Run { governed: true, wal: true, ..Run::new(seed, Scale::Small) });
-    let transacting = TRANSACTING_SEEDS.map(|seed| Run {
-        governed: true,
-        transacts: true,
-        ..Run::new(seed, Scale::Small)
-    });
+        WAL_SEEDS.map(|seed| Run::small(seed, Workload { wal: true, ..Workload::GOVERNED }));
+    let transacting = TRANSACTING_SEEDS
+        .map(|seed| Run::small(seed, Workload { transacts: true, ..Workload::GOVERNED }));
     // A coordinator that has not heard of a topic yet.
-    all_hold([Run { wal: true, transacts: true, compacts: true, ..Run::new(629, Scale::Small) }]);
-    all_hold(MOVING_SEEDS.map(|seed| Run {
-        wal: true,
-        transacts: true,
-        compacts: true,
-        moves: true,
-        ..Run::new(seed, Scale::Small)
+    all_hold([Run::small(
+        629,
+        Workload { wal: true, transacts: true, compacts: true, ..Workload::SCRIPTED },
+    )]);
+    all_hold(MOVING_SEEDS.map(|seed| {
+        Run::small(
+            seed,
+            Workload { wal: true, transacts: true, compacts: true, ..Workload::MOVING },
+        )
     }));
-    let moving = |seed| Run { wal: true, moves: true, ..Run::new(seed, Scale::Small) };
+    let moving = |seed| Run::small(seed, Workload { wal: true, ..Workload::MOVING });
     all_hold(PLAINLY_MOVING_SEEDS.map(moving));
     // Corruption of deleted records, and a late EndTxn behind a late AddPartitionsToTxn.
-    let third_party = |seed| Run { wal: true, third_party: true, ..Run::new(seed, Scale::Small) };
+    let third_party =
+        |seed| Run::small(seed, Workload { wal: true, third_party: true, ..Workload::SCRIPTED });
     all_hold([5245, 5957, 7780, 8321].map(third_party));
     // A producer's next epoch reaches a leader that is cut off and has missed the marker.
-    all_hold([Run { compacts: true, ..third_party(63) }]);
+    all_hold([Run::small(63, Workload { compacts: true, ..third_party(63).workload })]);
     // A former voter has promised itself a higher ballot of the controller's round, and all new
     // voters have missed the decision that added them.
-    all_hold([3081, 4020].map(|seed| Run { queues: true, ..moving(seed) }));
+    all_hold(
+        [3081, 4020]
+            .map(|seed| Run::small(seed, Workload { queues: true, ..moving(seed).workload })),
+    );
     // A leader's broker is replaced before its failover, while the controller changes.
-    all_hold([Run { transacts: true, ..moving(33) }]);
+    all_hold([Run::small(33, Workload { transacts: true, ..moving(33).workload })]);
     // Records are deleted on a full disk, and the process ends before there is space.
-    all_hold([Run { mirrors: true, ..moving(9) }]);
+    all_hold([Run::small(9, Workload { mirrors: true, ..moving(9).workload })]);
     all_hold(scripted.into_iter().chain(governed).chain(with_wal).chain(transacting));
 }
 
@@ -87,7 +95,7 @@ fn seeds_that_failed_once_do_not_again() {
 #[ignore = "slow"]
 fn the_first_seeds_keep_every_invariant_and_come_back_to_life() {
     let stands_still = |seed: &u64| {
-        let run = Run { wal: seed.is_multiple_of(2), moves: true, ..Run::new(*seed, Scale::Small) };
+        let run = Run::small(*seed, Workload { wal: seed.is_multiple_of(2), ..Workload::MOVING });
         !holds(&run).has_moved
     };
     let still: Vec<u64> = (0..SEED_COUNT).filter(stands_still).collect();
@@ -98,7 +106,8 @@ fn the_first_seeds_keep_every_invariant_and_come_back_to_life() {
 #[test]
 #[ignore = "slow"]
 fn safety_does_not_need_the_controller_to_be_right() {
-    let runs = (0..).map(|seed| Run { wal: seed % 2 == 0, ..Run::new(seed, Scale::Small) });
+    let runs =
+        (0..).map(|seed| Run::small(seed, Workload { wal: seed % 2 == 0, ..Workload::SCRIPTED }));
     let errs = |options: Options| options.errs && options.faults.contains(&FaultKind::AssignLeader);
     all_hold(runs.filter(|run| errs(run.options())).take(WORKLOAD_SEED_COUNT as usize));
 }
@@ -106,79 +115,57 @@ fn safety_does_not_need_the_controller_to_be_right() {
 #[test]
 #[ignore = "slow"]
 fn transactions_are_whole_whatever_fails() {
-    all_hold((0..WORKLOAD_SEED_COUNT).map(|seed| Run {
-        transacts: true,
-        moves: true,
-        ..Run::new(seed, Scale::Small)
-    }));
+    sweep(|_| Workload { transacts: true, ..Workload::MOVING });
 }
 
 #[test]
 #[ignore = "slow"]
 fn third_party_producers_get_what_they_were_told_whatever_fails() {
-    all_hold((0..WORKLOAD_SEED_COUNT).map(|seed| Run {
+    sweep(|seed| Workload {
         third_party: true,
         compacts: seed % 2 == 0,
         wal: true,
-        moves: true,
-        ..Run::new(seed, Scale::Small)
-    }));
+        ..Workload::MOVING
+    });
 }
 
 #[test]
 #[ignore = "slow"]
 fn keys_watches_and_locks_hold_whatever_fails() {
-    all_hold((0..WORKLOAD_SEED_COUNT).map(|seed| Run {
-        kv: true,
-        moves: true,
-        ..Run::new(seed, Scale::Small)
-    }));
+    sweep(|_| Workload { kv: true, ..Workload::MOVING });
 }
 
 #[test]
 #[ignore = "slow"]
 fn compaction_keeps_the_last_values_whatever_fails() {
-    all_hold((0..WORKLOAD_SEED_COUNT).map(|seed| Run {
-        compacts: true,
-        moves: true,
-        ..Run::new(seed, Scale::Small)
-    }));
+    sweep(|_| Workload { compacts: true, ..Workload::MOVING });
 }
 
 #[test]
 #[ignore = "slow"]
 fn share_groups_finish_every_record_once_and_in_order_under_faults() {
-    all_hold((0..WORKLOAD_SEED_COUNT).map(|seed| Run {
+    sweep(|seed| Workload {
         queues: true,
         scheduled: seed % 4 == 1,
         compacts: seed % 3 == 0,
         wal: seed % 2 == 0,
-        moves: true,
-        ..Run::new(seed, Scale::Small)
-    }));
+        ..Workload::MOVING
+    });
 }
 
 #[test]
 #[ignore = "slow"]
 fn mirrors_copy_their_sources_and_are_promoted_under_faults() {
     // The source deletes the beginning of an open transaction in seed 760, and a marker in 5629.
-    all_hold((0..WORKLOAD_SEED_COUNT).chain([760, 5629]).map(|seed| Run {
-        mirrors: true,
-        wal: seed % 2 == 0,
-        moves: true,
-        ..Run::new(seed, Scale::Small)
+    all_hold((0..WORKLOAD_SEED_COUNT).chain([760, 5629]).map(|seed| {
+        Run::small(seed, Workload { mirrors: true, wal: seed % 2 == 0, ..Workload::MOVING })
     }));
 }
 
 #[test]
 #[ignore = "slow"]
 fn scheduled_records_are_delivered_once_and_never_early_under_faults() {
-    all_hold((0..WORKLOAD_SEED_COUNT).map(|seed| Run {
-        scheduled: true,
-        wal: seed % 2 == 0,
-        moves: true,
-        ..Run::new(seed, Scale::Small)
-    }));
+    sweep(|seed| Workload { scheduled: true, wal: seed % 2 == 0, ..Workload::MOVING });
 }
 
 #[test]
@@ -187,11 +174,8 @@ fn corruption_of_every_replica_or_of_the_metadata_log_is_repaired() {
     for (target, brokers) in
         [(Target::AllReplicas, 3), (Target::Metadata, 1), (Target::Metadata, 3)]
     {
-        let runs = (0..).map(|seed| Run {
-            governed: true,
-            wal: seed % 2 == 0,
-            ..Run::new(seed, Scale::Small)
-        });
+        let runs = (0..)
+            .map(|seed| Run::small(seed, Workload { wal: seed % 2 == 0, ..Workload::GOVERNED }));
         let is_aimed =
             |fault| matches!(fault, Fault::Corruption { place, .. } if Target::of(place) == target);
         let aimed = runs.filter(|run| {
@@ -211,14 +195,16 @@ fn with_failing_disks() -> impl Iterator<Item = Run> {
             |it| matches!(it, Fault::FailingDisk { brokers, .. } if brokers.len() == count);
         run.faults().into_iter().any(|planned| is_all(planned.fault))
     };
-    (0..).map(|seed| Run::new(seed, Scale::Small)).filter(fails_everywhere)
+    (0..).map(|seed| Run::small(seed, Workload::SCRIPTED)).filter(fails_everywhere)
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_restart_after_failed_syncs_on_all_brokers_loses_nothing() {
     let runs = with_failing_disks().take(WORKLOAD_SEED_COUNT as usize);
-    all_hold(runs.map(|run| Run { wal: run.seed % 2 == 0, governed: run.seed % 3 == 0, ..run }));
+    all_hold(runs.map(|Run { seed, workload, .. }| {
+        Run::small(seed, Workload { wal: seed % 2 == 0, governed: seed % 3 == 0, ..workload })
+    }));
 }
 
 #[test]
@@ -338,7 +324,7 @@ fn planted_bugs_are_found() {
 fn a_failing_run_shrinks_to_a_command_that_fails_again() {
     let bug = Bug::by_name("promise-not-synced").expect("a planted bug");
     let (seed, outcome) = find(bug, Scale::Small, 0..60).expect("a seed that finds it");
-    let run = Run { bug: Some(bug), ..Run::new(seed, Scale::Small) };
+    let run = Run { bug: Some(bug), ..Run::small(seed, Workload::SCRIPTED) };
     let (small, shrunk) = shrink(&run, &outcome);
     assert!(small.faults().len() < run.faults().len(), "{small} is as large as {run}");
     let command = small.to_string();
@@ -366,7 +352,7 @@ fn the_command_lines_of_the_manual_are_valid() {
 fn the_same_seed_is_the_same_run() {
     for seed in 0..10 {
         let trace = || {
-            let outcome = Run::new(seed, Scale::Small).execute();
+            let outcome = Run::small(seed, Workload::SCRIPTED).execute();
             (outcome.trace_hash, outcome.event_count, outcome.acked_count, outcome.ended_at)
         };
         assert_eq!(trace(), trace(), "seed {seed}");

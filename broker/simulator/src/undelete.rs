@@ -26,7 +26,7 @@ impl World {
     pub(crate) fn next_deletion(&mut self) -> Option<Ask> {
         let image = self.controller.image().clone();
         let is_due = self.now >= self.admin.undelete_due && self.now < self.options.horizon;
-        if !self.options.undeletes || !is_due || !image.has_level(UNDELETE_LEVEL) {
+        if !self.options.workload.undeletes || !is_due || !image.has_level(UNDELETE_LEVEL) {
             return None;
         }
         self.admin.undelete_due = self.now + self.random.range(50 * MS, SECOND);
@@ -61,23 +61,25 @@ impl World {
 
 #[cfg(test)]
 mod tests {
-    use crate::options::Scale;
     use crate::run::Run;
+    use crate::workload::Workload;
 
     #[test]
     #[ignore = "slow"]
     fn workloads_lose_nothing_when_their_topics_are_deleted_and_restored_under_faults() {
         let mut undeleted_count = 0;
         for seed in 0..9 {
-            let run = Run {
-                undeletes: true,
-                transacts: seed % 3 == 0,
-                queues: seed % 3 == 1,
-                scheduled: seed % 3 == 2,
-                wal: seed % 2 == 0,
-                moves: true,
-                ..Run::new(seed, Scale::Small)
-            };
+            let run = Run::small(
+                seed,
+                Workload {
+                    undeletes: true,
+                    transacts: seed % 3 == 0,
+                    queues: seed % 3 == 1,
+                    scheduled: seed % 3 == 2,
+                    wal: seed % 2 == 0,
+                    ..Workload::MOVING
+                },
+            );
             let outcome = run.execute();
             assert!(outcome.violation.is_none(), "{:?}\nagain: {run}", outcome.violation);
             undeleted_count += outcome.undeleted_count;

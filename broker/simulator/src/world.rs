@@ -148,7 +148,7 @@ impl World {
 
     fn begin(&mut self) {
         let count = self.options.broker_count;
-        if self.options.scripted {
+        if self.options.workload.is_scripted() {
             for index in 0..self.options.partition_count {
                 let first = self.random.index(count);
                 let voters = (0..self.options.replica_count).map(|i| node((first + i) % count));
@@ -177,7 +177,7 @@ impl World {
         if self.options.trims {
             self.agenda.add(self.random.below(SECOND), Event::Trim);
         }
-        if self.options.scripted {
+        if self.options.workload.is_scripted() {
             self.agenda.add(self.random.below(CONTROL), Event::Control);
         }
         self.agenda.add(self.options.horizon, Event::Heal);

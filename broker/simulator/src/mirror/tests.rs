@@ -2,6 +2,7 @@ use super::*;
 use crate::fault::Fault;
 use crate::options::Options;
 use crate::process::machine_of;
+use crate::workload::Workload;
 
 /// The progress of a promotion: the topic's state, and each partition's version and log end.
 fn progress(world: &World) -> impl PartialEq + use<> {
@@ -21,7 +22,8 @@ fn progress(world: &World) -> impl PartialEq + use<> {
 /// Kills a broker after so many steps of a promotion. Returns whether it had that many.
 fn kill_after(step_count: usize, is_failover: bool, victim: fn(&World) -> Option<usize>) -> bool {
     const CUT_OVER: Micros = 2 * SECOND;
-    let options = Options { mirrors: true, is_lean: true, ..Options::calm(3, 3) };
+    let workload = Workload { mirrors: true, ..Workload::GOVERNED };
+    let options = Options { workload, is_lean: true, ..Options::calm(3, 3) };
     let mut world = World::of(1, options, Vec::new(), None, false);
     (world.mirror.cut_over, world.mirror.is_unreliable) = ((CUT_OVER, is_failover), false);
     world.run_until(CUT_OVER).unwrap();

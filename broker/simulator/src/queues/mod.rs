@@ -146,7 +146,7 @@ impl World {
 
     /// Each group's index with each partition that it consumes.
     fn share_partitions(&self) -> Vec<(usize, PartitionKey)> {
-        let keys = [Some(JOBS_KEY), self.options.compacts.then_some(COMPACTED_KEY)];
+        let keys = [Some(JOBS_KEY), self.options.workload.compacts.then_some(COMPACTED_KEY)];
         keys.into_iter().flatten().flat_map(|key| (0..GROUPS).map(move |it| (it, key))).collect()
     }
 
@@ -165,7 +165,7 @@ impl World {
         &self,
         check: impl Fn(&Ledger, &Rules, &Log, &BTreeSet<u64>) -> Checked,
     ) -> Checked {
-        if !self.options.queues || !self.controller.image().has_level(QUEUE_LEVEL) {
+        if !self.options.workload.queues || !self.controller.image().has_level(QUEUE_LEVEL) {
             return Ok(());
         }
         let dead_letters = self.read_log(DEAD_KEY)?;

@@ -7,11 +7,13 @@ use crate::bug::{Bug, Plant};
 use crate::fault::around;
 use crate::options::Options;
 use crate::violation::{Checked, Violation};
+use crate::workload::Workload;
 use crate::world::{Event, World};
 
 /// Three brokers without faults.
 fn calm_world(seed: u64, bug: Option<Bug>) -> World {
-    let options = Options { queues: true, ..Options::calm(3, 3) };
+    let workload = Workload { queues: true, ..Workload::GOVERNED };
+    let options = Options { workload, ..Options::calm(3, 3) };
     World::of(seed, options, Vec::new(), bug, false)
 }
 

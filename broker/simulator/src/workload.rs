@@ -1,0 +1,96 @@
+//! The workload flags of a run, as given on the command line.
+
+use std::fmt;
+
+use clap::{ArgAction, Args};
+
+/// The clients and broker features that a run adds to plain producers and consumers.
+#[derive(Args, Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Workload {
+    /// Let the real controller assign leaders, instead of a script.
+    #[arg(long)]
+    pub(crate) governed: bool,
+    /// Enable the shared write-ahead log.
+    #[arg(long, alias = "carries")]
+    pub(crate) wal: bool,
+    /// Run transactional producers, with the real controller.
+    #[arg(long)]
+    pub(crate) transacts: bool,
+    /// Model the producers of librdkafka and the Java client, including transactions.
+    #[arg(long)]
+    pub(crate) third_party: bool,
+    /// Run KV store clients (keys, watches, locks), with the real controller.
+    #[arg(long)]
+    pub(crate) kv: bool,
+    /// Add a compacted topic, with the real controller.
+    #[arg(long)]
+    pub(crate) compacts: bool,
+    /// Run share groups with ordering, backoff and dead letters, with the real controller.
+    #[arg(long)]
+    pub(crate) queues: bool,
+    /// Schedule, replace and cancel records, with the real controller.
+    #[arg(long)]
+    pub(crate) scheduled: bool,
+    /// Copy a modelled source, and promote the copy, with the real controller.
+    #[arg(long)]
+    pub(crate) mirrors: bool,
+    /// Delete and restore the topics of the other workloads, with the real controller.
+    #[arg(long)]
+    pub(crate) undeletes: bool,
+    /// Brokers join and leave, and replicas and voters are reassigned.
+    #[arg(
+        long = "still",
+        action = ArgAction::SetFalse,
+        help = "Disable membership changes and reassignments. A script assigns leaders unless \
+                another flag enables the real controller"
+    )]
+    pub(crate) moves: bool,
+}
+
+impl Workload {
+    /// A fixed cluster in which a script assigns leaders.
+    pub(crate) const SCRIPTED: Workload = Workload {
+        governed: false,
+        wal: false,
+        transacts: false,
+        third_party: false,
+        kv: false,
+        compacts: false,
+        queues: false,
+        scheduled: false,
+        mirrors: false,
+        undeletes: false,
+        moves: false,
+    };
+
+    /// A fixed cluster with the real controller.
+    pub(crate) const GOVERNED: Workload = Workload { governed: true, ..Workload::SCRIPTED };
+
+    /// Membership changes and reassignments: the command line's default.
+    pub(crate) const MOVING: Workload = Workload { moves: true, ..Workload::SCRIPTED };
+
+    /// Whether a script assigns leaders. Every flag except `wal` needs the real controller.
+    pub(crate) fn is_scripted(self) -> bool {
+        Workload { wal: false, ..self } == Workload::SCRIPTED
+    }
+}
+
+impl fmt::Display for Workload {
+    /// The command-line flags, each after a space.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let flags = [
+            (self.wal, "wal"),
+            (self.governed, "governed"),
+            (self.transacts, "transacts"),
+            (self.third_party, "third-party"),
+            (self.kv, "kv"),
+            (self.compacts, "compacts"),
+            (self.queues, "queues"),
+            (self.scheduled, "scheduled"),
+            (self.mirrors, "mirrors"),
+            (self.undeletes, "undeletes"),
+            (!self.moves, "still"),
+        ];
+        flags.iter().filter(|(is_set, _)| *is_set).try_for_each(|(_, name)| write!(f, " --{name}"))
+    }
+}
