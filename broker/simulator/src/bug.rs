@@ -24,18 +24,6 @@ const FORMER_NAMES: &[(&str, &str)] = &[
 ];
 
 impl Bug {
-    /// Every bug there is.
-    pub(crate) fn all() -> Vec<Bug> {
-        let core = synod_paxos::PlantedBug::ALL.map(Bug::Core);
-        let log = synod_log::planted::PlantedBug::ALL.map(Bug::Log);
-        let broker = planted::PlantedBug::ALL.into_iter().chain(planted::PlantedBug::OF_KV);
-        let broker = broker.chain(planted::PlantedBug::OF_THIRD_PARTY);
-        let broker = broker.chain(planted::PlantedBug::OF_QUEUES);
-        let broker = broker.chain(planted::PlantedBug::OF_SCHEDULES);
-        let broker = broker.chain(planted::PlantedBug::OF_MIRRORS);
-        core.into_iter().chain(log).chain(broker.map(Bug::Broker)).collect()
-    }
-
     /// The name for command lines: `ack-before-sync`.
     pub(crate) fn name(self) -> String {
         let camel = match self {
@@ -56,69 +44,7 @@ impl Bug {
     pub(crate) fn by_name(name: &str) -> Option<Bug> {
         let renamed = FORMER_NAMES.iter().find(|(former, _)| *former == name);
         let name = renamed.map_or(name, |(_, current)| current);
-        Bug::all().into_iter().find(|bug| bug.name() == name)
-    }
-
-    /// Whether it shows only where the brokers' own controller assigns leaders.
-    pub(crate) fn is_of_controller(self) -> bool {
-        use planted::PlantedBug as InBroker;
-        let everywhere =
-            [InBroker::WatermarkLowered, InBroker::MessagesNotHeld, InBroker::MarkNotLowered];
-        matches!(self, Bug::Broker(bug) if !everywhere.contains(&bug))
-    }
-
-    /// Whether it shows only where producers write in transactions.
-    pub(crate) fn is_of_transactions(self) -> bool {
-        matches!(self, Bug::Broker(bug) if bug.is_of_transactions())
-    }
-
-    /// Whether it shows only with producers that behave as third-party libraries do.
-    pub(crate) fn is_of_third_party(self) -> bool {
-        matches!(self, Bug::Broker(bug) if planted::PlantedBug::OF_THIRD_PARTY.contains(&bug))
-    }
-
-    /// Whether it shows only where keys are used.
-    pub(crate) fn is_of_kv(self) -> bool {
-        matches!(self, Bug::Broker(bug) if planted::PlantedBug::OF_KV.contains(&bug))
-    }
-
-    /// Whether it shows only with share groups.
-    pub(crate) fn is_of_queues(self) -> bool {
-        matches!(self, Bug::Broker(bug) if planted::PlantedBug::OF_QUEUES.contains(&bug))
-    }
-
-    /// Whether it shows only with scheduled delivery.
-    pub(crate) fn is_of_schedules(self) -> bool {
-        matches!(self, Bug::Broker(bug) if planted::PlantedBug::OF_SCHEDULES.contains(&bug))
-    }
-
-    /// Whether it shows only with a mirror.
-    pub(crate) fn is_of_mirrors(self) -> bool {
-        matches!(self, Bug::Broker(bug) if planted::PlantedBug::OF_MIRRORS.contains(&bug))
-    }
-
-    /// Whether it shows only where a topic is compacted.
-    pub(crate) fn is_of_compaction(self) -> bool {
-        matches!(self, Bug::Broker(bug) if bug.is_of_compaction())
-    }
-
-    /// Whether it shows only where replicas move.
-    pub(crate) fn is_of_replicas(self) -> bool {
-        matches!(self, Bug::Broker(bug) if bug.is_of_replicas())
-    }
-
-    /// Whether it shows only where small appends go to the WAL.
-    pub(crate) fn is_of_wal(self) -> bool {
-        use synod_log::planted::PlantedBug as InLog;
-        matches!(
-            self,
-            Bug::Log(
-                InLog::InvalidationNotWritten
-                    | InLog::WalReusedEarly
-                    | InLog::CorruptFrameEnds
-                    | InLog::BufferNotSynced
-            )
-        )
+        Bug::ALL.iter().copied().find(|bug| bug.name() == name)
     }
 
     /// What the core is told.
@@ -158,6 +84,13 @@ impl Drop for Plant {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_bug_has_its_own_name() {
+        for bug in Bug::ALL {
+            assert_eq!(Bug::by_name(&bug.name()), Some(*bug));
+        }
+    }
 
     #[test]
     fn a_former_name_finds_the_renamed_bug() {

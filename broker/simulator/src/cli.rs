@@ -2,19 +2,18 @@
 
 use std::process::ExitCode;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use clap::Parser;
 
 use super::bug::Bug;
+use super::bug_search::search;
 use super::operator::grow;
 use super::options::Scale;
-use super::queues::fetch_from_deposed_leader;
 use super::run::{Outcome, Run};
 use super::schedule::{Schedule, calm_hour};
 use super::shrink::shrink;
-use super::violation::Violation;
 use super::workload::Workload;
 
 /// Run the broker's replication, log and recovery code in a deterministic simulation.
@@ -70,7 +69,7 @@ pub(crate) struct Arguments {
 
 fn parse_bug(name: &str) -> Result<Bug, String> {
     Bug::by_name(name).ok_or_else(|| {
-        let names: Vec<String> = Bug::all().into_iter().map(Bug::name).collect();
+        let names: Vec<String> = Bug::ALL.iter().copied().map(Bug::name).collect();
         format!("unknown bug; expected one of {}", names.join(", "))
     })
 }
@@ -88,11 +87,11 @@ pub fn main() -> ExitCode {
                 .map_err(|it| println!("FAILED: {it}"))
                 .is_ok()
         }
-        _ if arguments.bugs => prove_all(scale, &arguments),
+        _ if arguments.bugs => search_bugs(Bug::ALL, scale, &arguments),
         _ if arguments.schedules => run_schedules(&arguments),
         Some(run) => run_one(&run),
         None => match arguments.bug {
-            Some(bug) => prove(bug, scale, &arguments),
+            Some(bug) => search_bugs(&[bug], scale, &arguments),
             None => sweep(scale, &arguments),
         },
     };
@@ -246,68 +245,22 @@ fn report_small(run: &Run, outcome: &Outcome) {
     }
 }
 
-fn prove_all(scale: Scale, arguments: &Arguments) -> bool {
-    let mut all = true;
-    for bug in Bug::all() {
-        all &= prove(bug, scale, arguments);
-    }
-    all
-}
-
-/// Whether a planted bug is found.
-fn prove(bug: Bug, scale: Scale, arguments: &Arguments) -> bool {
-    let by_seed = find(bug, scale, arguments.start..arguments.start + arguments.seeds);
-    let found = by_seed
-        .and_then(|(seed, outcome)| Some((format!("seed {seed:4}"), outcome.violation?)))
-        .or_else(|| find_by_deposed_leader(bug))
-        .or_else(|| find_by_schedule(bug));
-    match found {
-        Some((run, violation)) => {
-            let what = violation.to_string();
-            let first_line = what.lines().next().unwrap_or_default();
-            println!("{:24} {run}  {first_line:.110}", bug.name());
-            true
+/// Searches for each bug, and returns whether all were detected.
+fn search_bugs(bugs: &[Bug], scale: Scale, arguments: &Arguments) -> bool {
+    let (next, failed) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let seeds = arguments.start..arguments.start + arguments.seeds;
+    std::thread::scope(|scope| {
+        for _ in 0..arguments.jobs.max(1) {
+            scope.spawn(|| {
+                while let Some(bug) = bugs.get(next.fetch_add(1, Ordering::Relaxed)) {
+                    let result = search(*bug, scale, seeds.clone());
+                    failed.fetch_add(result.is_err().into(), Ordering::Relaxed);
+                    println!("{:28} {}", bug.name(), result.unwrap_or_else(|it| it.to_string()));
+                }
+            });
         }
-        None => {
-            println!("{:24} NOT FOUND within {} seeds", bug.name(), arguments.seeds);
-            false
-        }
-    }
-}
-
-/// The first seed that finds a planted bug: one that breaks an invariant only because of it.
-pub(crate) fn find(bug: Bug, scale: Scale, seeds: std::ops::Range<u64>) -> Option<(u64, Outcome)> {
-    seeds.into_iter().find_map(|seed| {
-        let workload = Workload {
-            governed: bug.is_of_controller(),
-            wal: bug.is_of_wal(),
-            transacts: bug.is_of_transactions(),
-            third_party: bug.is_of_third_party(),
-            kv: bug.is_of_kv(),
-            compacts: bug.is_of_compaction(),
-            queues: bug.is_of_queues(),
-            scheduled: bug.is_of_schedules(),
-            mirrors: bug.is_of_mirrors(),
-            undeletes: false,
-            moves: bug.is_of_replicas() || bug.is_of_third_party(),
-        };
-        let clean = Run::new(seed, scale, workload);
-        let outcome = Run { bug: Some(bug), ..clean.clone() }.execute();
-        let found = outcome.violation.is_some() && clean.execute().violation.is_none();
-        found.then_some((seed, outcome))
-    })
-}
-
-fn find_by_deposed_leader(bug: Bug) -> Option<(String, Violation)> {
-    let violation = bug.is_of_queues().then(|| fetch_from_deposed_leader(Some(bug)))?.err()?;
-    fetch_from_deposed_leader(None).is_ok().then(|| ("scripted".into(), violation))
-}
-
-/// The first directed schedule that finds a planted bug of the controller.
-fn find_by_schedule(bug: Bug) -> Option<(String, Violation)> {
-    let lasting = (0..).zip(Schedule::all()).filter(|(_, schedule)| !schedule.flaps);
-    lasting.take_while(|_| bug.is_of_controller()).find_map(|(number, schedule): (u32, _)| {
-        let violation = schedule.run(1, Some(bug), false).err()?;
-        schedule.run(1, None, false).is_ok().then(|| (format!("schedule {number}"), violation))
-    })
+    });
+    let failed = failed.into_inner();
+    println!("{failed} of {} searches failed, with seeds {seeds:?}", bugs.len());
+    failed == 0
 }

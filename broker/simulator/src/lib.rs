@@ -30,6 +30,8 @@
 mod admin;
 mod agenda;
 mod bug;
+mod bug_search;
+mod bug_table;
 mod calls;
 mod cli;
 mod clients;

@@ -12,7 +12,7 @@ use super::fault::FaultKind;
 use super::fault::{Planned, plan};
 use super::invariants::s26_queues::Ledger;
 use super::options::{Options, Scale};
-use super::violation::Violation;
+use super::violation::{Checked, Violation};
 use super::workload::Workload;
 use super::world::World;
 
@@ -118,6 +118,11 @@ impl Run {
             Err(_) => Some(Violation::new("assertion", PANIC.take())),
         };
         outcome
+    }
+
+    /// Runs the same seed with another planted bug, or with none.
+    pub(crate) fn check_with(&self, bug: Option<Bug>) -> Checked {
+        Run { bug, ..self.clone() }.execute().violation.map_or(Ok(()), Err)
     }
 
     fn run_all(&self, world: &mut World, outcome: &mut Outcome) -> Result<(), Violation> {

@@ -180,6 +180,15 @@ impl Schedule {
     }
 }
 
+/// Runs every lasting network partition of five brokers.
+///
+/// # Errors
+/// The violation of the first schedule that fails.
+pub(crate) fn partition_five_brokers(bug: Option<Bug>) -> Checked {
+    let mut schedules = Schedule::all().into_iter().filter(|it| !it.flaps && it.broker_count == 5);
+    schedules.try_for_each(|it| it.run(1, bug, false))
+}
+
 /// An hour in which nothing goes wrong: no leader changes, neither of partitions nor of the
 /// metadata group.
 ///

@@ -3,12 +3,13 @@
 use clap::Parser as _;
 
 use super::bug::Bug;
-use super::cli::{Arguments, find, run_of};
+use super::bug_search::find;
+use super::cli::{Arguments, run_of};
 use super::corruption::Target;
 use super::fault::{Fault, FaultKind};
-use super::options::{Options, Scale};
+use super::options::Options;
 use super::run::{Outcome, Run};
-use super::schedule::{Schedule, Shape, calm_hour};
+use super::schedule::{Schedule, Shape, calm_hour, partition_five_brokers};
 use super::shrink::shrink;
 use super::workload::Workload;
 
@@ -213,118 +214,15 @@ fn three_brokers_become_forty_and_heal() {
     super::operator::grow(1, 40).unwrap_or_else(|violation| panic!("{violation}"));
 }
 
-/// Planted bugs, each with a seed that finds it as things are.
-const FIRST_SEEDS: &[(&str, u64)] = &[
-    ("ack-before-sync", 0),
-    ("promise-not-synced", 0),
-    ("truncate-matching", 17),
-    ("majority-minus-one", 0),
-    ("accept-over-gap", 0),
-    ("dedup-forgotten", 3),
-    ("messages-not-held", 0),
-    ("truncated-batch-acked", 77),
-    ("unknown-incarnation-votes", 0),
-    ("starts-counted", 123),
-    ("orphan-directory-deleted", 12),
-    ("round-assigned-twice", 1),
-    ("wal-reused-early", 24),
-    ("page-cache-trusted", 54),
-    ("directory-not-synced", 1),
-    ("sync-retried", 21),
-    ("buffer-not-synced", 2),
-    ("deleted-by-leader-alone", 97),
-    ("answered-before-decided", 16),
-    ("snapshot-part-missing", 12),
-    ("dead-generation-commits", 25),
-    ("assigned-before-revoked", 19),
-    ("reopened-with-old-journal", 9),
-    ("read-unconfirmed", 77),
-    ("forwarded-write-repeated", 11),
-    ("watch-goes-back", 9),
-    ("compacted-events-skipped", 116),
-    ("deletion-compacted-early", 241),
-    ("progress-before-events", 3),
-    ("locked-without-lease", 9),
-    ("living-lease-revoked", 11),
-    ("removals-not-saved", 5),
-    ("checkpoint-taken-for-all", 25),
-    ("fence-lowered", 18),
-    ("late-marker-obeyed", 117),
-    ("remote-rejection-ignored", 14),
-    ("epoch-reused", 11),
-    ("next-before-markers", 18),
-    ("outcome-changed", 40),
-    ("stable-offset-falls", 16),
-    ("marker-before-decision", 2),
-    ("gap-not-cut", 415),
-    ("aborted-outdates", 239),
-    ("late-end-obeyed", 394),
-    ("tombstones-dropped-at-once", 2),
-    ("ack-confirmed-early", 12),
-    ("all-locks-released", 3),
-    ("locks-stored-as-finished", 2),
-    ("dead-letter-dropped", 11),
-    ("key-unblocked-early", 157),
-    ("release-unblocks-key", 3),
-    ("backoff-ignored", 3),
-    ("aborted-job-delivered", 2),
-    ("clock-jump-believed", 196),
-    ("overdue-record-skipped", 1),
-    ("replaced-record-kept", 2),
-    ("aborted-record-scheduled", 10),
-    ("delivered-before-stored", 111),
-    ("delivery-renumbered", 3),
-    ("delivered-before-indexed", 18),
-    ("pending-record-expired", 1),
-    ("source-epoch-in-batch", 1),
-    ("source-epoch-in-commit", 3),
-    ("divergence-unchecked", 18),
-    ("copied-after-seal", 28),
-    ("mirrored-producers-kept", 2),
-    ("promoted-on-stale-end", 20),
-    ("abort-markers-omitted", 2),
-    ("copied-over-live-group", 2),
-    ("deleted-range-filled", 24),
-    ("released-votes", 11),
-    ("observer-votes", 2),
-    ("joint-skipped", 1),
-    ("deleted-early", 0),
-    ("both-alone", 38),
-    ("id-inherited", 29),
-    ("old-voters-decide", 83),
-    ("version-ignored", 0),
-    ("first-batch-skipped", 10),
-    ("out-of-order-after-rejection", 33),
-    ("reused-sequence-acked", 12),
-    ("requests-overtake", 10),
-    ("new-round-fails-transaction", 9),
-    ("plain-batch-in-transaction", 336),
-];
-
-/// The simulator can fail: bugs that are planted on purpose break its invariants, which hold in the
-/// same runs without them. The sweep's `--bugs` looks for all.
-#[test]
-#[ignore = "slow"]
-fn planted_bugs_are_found() {
-    let mut missed = Vec::new();
-    for &(name, first) in FIRST_SEEDS {
-        let bug = Bug::by_name(name).expect("a planted bug");
-        match [first..1_000, 0..first].into_iter().find_map(|it| find(bug, Scale::Small, it)) {
-            // For updating the list, after a change that alters all runs.
-            Some((seed, _)) => println!("    ({name:?}, {seed}),"),
-            None => missed.push(name),
-        }
-    }
-    assert!(missed.is_empty(), "not found: {missed:?}");
-}
-
 /// A failing seed becomes a few faults that still fail in the same way, and the printed command
 /// runs just that again.
 #[test]
 fn a_failing_run_shrinks_to_a_command_that_fails_again() {
     let bug = Bug::by_name("promise-not-synced").expect("a planted bug");
-    let (seed, outcome) = find(bug, Scale::Small, 0..60).expect("a seed that finds it");
-    let run = Run { bug: Some(bug), ..Run::small(seed, Workload::SCRIPTED) };
+    let runs = (0..60).map(|seed| Run::small(seed, Workload::SCRIPTED));
+    let (run, _) = find(bug, runs, Run::check_with).expect("a seed that finds it");
+    let run = Run { bug: Some(bug), ..run };
+    let outcome = run.execute();
     let (small, shrunk) = shrink(&run, &outcome);
     assert!(small.faults().len() < run.faults().len(), "{small} is as large as {run}");
     let command = small.to_string();
@@ -391,9 +289,7 @@ fn seven_that_flap_move_few_leaders() {
 #[ignore = "slow"]
 fn a_controller_that_ignores_who_reaches_whom_is_found() {
     let bug = Bug::by_name("connectivity-ignored");
-    let schedules = Schedule::all().into_iter().filter(|it| !it.flaps && it.broker_count == 5);
-    let mut found = schedules.filter(|it| it.run(1, bug, false).is_err());
-    assert!(found.next().is_some());
+    assert!(partition_five_brokers(bug).is_err());
 }
 
 #[test]

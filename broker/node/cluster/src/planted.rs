@@ -187,6 +187,7 @@ pub enum PlantedBug {
 impl PlantedBug {
     /// All of them.
     #[cfg(any(test, feature = "simulator"))]
+    #[deprecated(since = "0.2.0", note = "the simulator has its own table of bugs")]
     pub const ALL: [PlantedBug; 43] = [
         PlantedBug::WatermarkLowered,
         PlantedBug::MessagesNotHeld,
@@ -249,6 +250,7 @@ impl PlantedBug {
 
     /// Those that show only where keys are used, beside all others.
     #[cfg(any(test, feature = "simulator"))]
+    #[deprecated(since = "0.2.0", note = "the simulator has its own table of bugs")]
     pub const OF_KV: [PlantedBug; 11] = [
         PlantedBug::ReadUnconfirmed,
         PlantedBug::ForwardedWriteRepeated,
@@ -263,46 +265,9 @@ impl PlantedBug {
         PlantedBug::FenceLowered,
     ];
 
-    /// Those that show only with producers that behave as librdkafka and Java's client do.
-    #[cfg(any(test, feature = "simulator"))]
-    pub const OF_THIRD_PARTY: [PlantedBug; 6] = [
-        PlantedBug::FirstBatchSkipped,
-        PlantedBug::OutOfOrderAfterRejection,
-        PlantedBug::ReusedSequenceAcked,
-        PlantedBug::RequestsOvertake,
-        PlantedBug::NewRoundFailsTransaction,
-        PlantedBug::PlainBatchInTransaction,
-    ];
-
-    /// Those that show only with scheduled delivery.
-    #[cfg(any(test, feature = "simulator"))]
-    pub const OF_SCHEDULES: [PlantedBug; 8] = [
-        PlantedBug::ClockJumpBelieved,
-        PlantedBug::OverdueRecordSkipped,
-        PlantedBug::ReplacedRecordKept,
-        PlantedBug::AbortedRecordScheduled,
-        PlantedBug::DeliveredBeforeStored,
-        PlantedBug::DeliveryRenumbered,
-        PlantedBug::DeliveredBeforeIndexed,
-        PlantedBug::PendingRecordExpired,
-    ];
-
-    /// Those that show only with a mirror.
-    #[cfg(any(test, feature = "simulator"))]
-    pub const OF_MIRRORS: [PlantedBug; 9] = [
-        PlantedBug::SourceEpochInBatch,
-        PlantedBug::SourceEpochInCommit,
-        PlantedBug::DivergenceUnchecked,
-        PlantedBug::CopiedAfterSeal,
-        PlantedBug::MirroredProducersKept,
-        PlantedBug::PromotedOnStaleEnd,
-        PlantedBug::AbortMarkersOmitted,
-        PlantedBug::CopiedOverLiveGroup,
-        PlantedBug::DeletedRangeFilled,
-    ];
-
     /// Whether it shows only where producers write in transactions.
     #[cfg(any(test, feature = "simulator"))]
+    #[deprecated(since = "0.2.0", note = "the simulator has its own table of bugs")]
     pub fn is_of_transactions(self) -> bool {
         let ours =
             PlantedBug::LateMarkerObeyed as usize..PlantedBug::TombstonesDroppedAtOnce as usize;
@@ -311,6 +276,7 @@ impl PlantedBug {
 
     /// Whether it shows only where a topic is compacted.
     #[cfg(any(test, feature = "simulator"))]
+    #[deprecated(since = "0.2.0", note = "the simulator has its own table of bugs")]
     pub fn is_of_compaction(self) -> bool {
         let ours = PlantedBug::TombstonesDroppedAtOnce as usize..PlantedBug::ObserverVotes as usize;
         ours.contains(&(self as usize))
@@ -318,6 +284,7 @@ impl PlantedBug {
 
     /// Whether it shows only where replicas move.
     #[cfg(any(test, feature = "simulator"))]
+    #[deprecated(since = "0.2.0", note = "the simulator has its own table of bugs")]
     pub fn is_of_replicas(self) -> bool {
         self as usize >= PlantedBug::ObserverVotes as usize
     }
