@@ -41,6 +41,9 @@ pub(crate) struct Arguments {
     bugs: bool,
     #[command(flatten)]
     workload: Workload,
+    /// Run the seeds with each workload in turn.
+    #[arg(long, conflicts_with_all = ["Workload", "seed", "bug", "bugs", "grow", "schedules"])]
+    all_workloads: bool,
     /// Grow a cluster to this many brokers, fail some, and check that it recovers.
     #[arg(long, value_name = "BROKERS", value_parser = clap::value_parser!(u16).range(8..))]
     grow: Option<u16>,
@@ -89,10 +92,11 @@ pub fn main() -> ExitCode {
         }
         _ if arguments.bugs => search_bugs(Bug::ALL, scale, &arguments),
         _ if arguments.schedules => run_schedules(&arguments),
+        _ if arguments.all_workloads => sweep_all_workloads(scale, &arguments),
         Some(run) => run_one(&run),
         None => match arguments.bug {
             Some(bug) => search_bugs(&[bug], scale, &arguments),
-            None => sweep(scale, &arguments),
+            None => sweep(arguments.workload, scale, &arguments),
         },
     };
     if good { ExitCode::SUCCESS } else { ExitCode::FAILURE }
@@ -177,8 +181,19 @@ impl Tally {
     }
 }
 
+/// Sweeps every workload, even after one has failed.
+fn sweep_all_workloads(scale: Scale, arguments: &Arguments) -> bool {
+    let mut failed = 0;
+    for workload in Workload::all() {
+        println!("workload:{workload}");
+        failed += usize::from(!sweep(workload, scale, arguments));
+    }
+    println!("{failed} workloads failed");
+    failed == 0
+}
+
 /// Runs many seeds, and makes the failing ones small.
-fn sweep(scale: Scale, arguments: &Arguments) -> bool {
+fn sweep(workload: Workload, scale: Scale, arguments: &Arguments) -> bool {
     let begun = Instant::now();
     let next = AtomicU64::new(arguments.start);
     let end = arguments.start + arguments.seeds;
@@ -198,7 +213,7 @@ fn sweep(scale: Scale, arguments: &Arguments) -> bool {
                     if seed > arguments.start && seed.is_multiple_of(500) {
                         eprintln!("at seed {seed}");
                     }
-                    let run = Run::new(seed, scale, arguments.workload);
+                    let run = Run::new(seed, scale, workload);
                     let outcome = run.execute();
                     events.fetch_add(outcome.event_count, Ordering::Relaxed);
                     acked.fetch_add(outcome.acked_count as u64, Ordering::Relaxed);

@@ -1,6 +1,6 @@
 //! Tests by simulation, and tests of the simulator.
 
-use clap::Parser as _;
+use clap::{Args as _, Parser as _};
 
 use super::bug::Bug;
 use super::bug_search::find;
@@ -225,13 +225,36 @@ fn a_failing_run_shrinks_to_a_command_that_fails_again() {
     let outcome = run.execute();
     let (small, shrunk) = shrink(&run, &outcome);
     assert!(small.faults().len() < run.faults().len(), "{small} is as large as {run}");
-    let command = small.to_string();
-    let (_, words) = command.split_once(" -- ").expect("a program and its arguments");
-    let words = ["synod-simulator"].into_iter().chain(words.split(' '));
-    let again = run_of(&Arguments::parse_from(words)).expect("a seed").execute();
+    let again = parse_printed_command(&small).execute();
     assert_eq!(again.trace_hash, shrunk.trace_hash);
     let invariant = |outcome: &Outcome| outcome.violation.as_ref().map(|v| v.invariant);
     assert_eq!(invariant(&again), invariant(&outcome));
+}
+
+fn parse_printed_command(run: &Run) -> Run {
+    let command = run.to_string();
+    let (_, words) = command.split_once(" -- ").expect("a program and its arguments");
+    let words = ["synod-simulator"].into_iter().chain(words.split(' '));
+    run_of(&Arguments::parse_from(words)).expect("a seed")
+}
+
+#[test]
+fn printed_command_selects_the_same_workload() {
+    for workload in Workload::all() {
+        assert_eq!(parse_printed_command(&Run::small(1, workload)).workload, workload);
+    }
+}
+
+#[test]
+fn sweep_of_all_workloads_covers_every_flag_and_accepts_none() {
+    let swept: String = Workload::all().iter().map(Workload::to_string).collect();
+    let parse = |flag: &str| Arguments::try_parse_from(["simulator", "--all-workloads", flag]);
+    assert!(parse("--small").is_ok());
+    for argument in Workload::augment_args(clap::Command::new("workload")).get_arguments() {
+        let flag = format!("--{}", argument.get_long().expect("a long flag"));
+        assert!(swept.contains(&flag), "no workload has {flag}");
+        assert!(parse(&flag).is_err(), "{flag} would be ignored");
+    }
 }
 
 #[test]

@@ -69,6 +69,25 @@ impl Workload {
     /// Membership changes and reassignments: the command line's default.
     pub(crate) const MOVING: Workload = Workload { moves: true, ..Workload::SCRIPTED };
 
+    /// The combinations that `--all-workloads` sweeps.
+    pub(crate) fn all() -> Vec<Workload> {
+        let base = Workload { wal: true, ..Workload::MOVING };
+        vec![
+            Workload::SCRIPTED,
+            Workload { wal: true, ..Workload::SCRIPTED },
+            Workload::GOVERNED,
+            base,
+            Workload { transacts: true, ..base },
+            Workload { third_party: true, compacts: true, ..base },
+            Workload { kv: true, ..base },
+            Workload { queues: true, compacts: true, ..base },
+            Workload { queues: true, scheduled: true, ..base },
+            Workload { mirrors: true, ..base },
+            Workload { undeletes: true, transacts: true, ..base },
+            Workload { undeletes: true, queues: true, scheduled: true, ..base },
+        ]
+    }
+
     /// Whether a script assigns leaders. Every flag except `wal` needs the real controller.
     pub(crate) fn is_scripted(self) -> bool {
         Workload { wal: false, ..self } == Workload::SCRIPTED
