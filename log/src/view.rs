@@ -274,7 +274,9 @@ impl LogView {
                 return Ok(slice);
             }
             for segment in segments_from(&self.shared.segments(), from) {
-                if slice.next_offset >= end || segment.base() > slice.next_offset {
+                // A full read must not touch the next segment, which may not be resident.
+                let is_full = !slice.is_empty() && slice.size() >= max_size;
+                if is_full || slice.next_offset >= end || segment.base() > slice.next_offset {
                     break;
                 }
                 match self.extend(&mut slice, segment, max_size, min_one, end) {

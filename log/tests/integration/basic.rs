@@ -538,6 +538,27 @@ fn roll_that_fails_on_a_full_disk_leaves_no_segment() {
     }
 }
 
+#[test]
+fn full_read_does_not_touch_the_next_segment() {
+    let disk = Arc::new(MemoryStorage::new(7));
+    disk.create_dir("/p".as_ref()).expect("a healthy disk");
+    let batches = [0, 1].map(|offset| BatchSpec::new(offset, 1).batch());
+    let size = batches[0].size();
+    let segment_size = (size as u32).try_into().expect("not zero");
+    let config = LogConfig { segment_size, ..small_config() };
+    let mut log = Log::create(disk.clone(), "/p".as_ref(), config).expect("created");
+    for batch in batches {
+        log.append(&[batch]).expect("appended");
+    }
+    sync(&mut log);
+    disk.drop_page_cache();
+    let (view, max_size) = (log.view(), size - synod_log::batch::HEADER_SIZE);
+    view.read(0, size, true, 1).expect("the first segment is loaded");
+    assert!(view.is_resident(0, max_size) && !view.is_resident(1, max_size));
+    let _shard = synod_log::waiting::forbid();
+    assert_eq!(view.read(0, max_size, true, 2).expect("read").next_offset, 1);
+}
+
 /// Producer states are rebuilt after a truncation: one that is left out could have its batches
 /// appended twice.
 #[test]
