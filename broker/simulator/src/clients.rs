@@ -201,7 +201,7 @@ impl Clients {
 }
 
 /// A partition of the topic that is there all the time.
-pub(crate) fn key_of(partition: u32) -> PartitionKey {
+pub(crate) const fn key_of(partition: u32) -> PartitionKey {
     PartitionKey { topic: *b"simulated topic!", partition }
 }
 

@@ -45,12 +45,12 @@ impl Target {
 
 /// A batch on some disk, by its file and place.
 #[derive(Clone, Debug)]
-struct Stored {
-    path: PathBuf,
-    position: u64,
-    size: u64,
-    base: u64,
-    header: BatchHeader,
+pub(crate) struct Stored {
+    pub(crate) path: PathBuf,
+    pub(crate) position: u64,
+    pub(crate) size: u64,
+    pub(crate) base: u64,
+    pub(crate) header: BatchHeader,
 }
 
 /// A WAL file as it was before it was corrupted, and its disk.
@@ -311,7 +311,7 @@ fn pick_stored(
 }
 
 /// The batches below `mark` on a disk, in order.
-fn stored(storage: &Arc<MemoryStorage>, key: PartitionKey, mark: u64) -> Vec<Stored> {
+pub(crate) fn stored(storage: &Arc<MemoryStorage>, key: PartitionKey, mark: u64) -> Vec<Stored> {
     let dir = Path::new("/data/partitions").join(key.to_string());
     let mut all = Vec::new();
     for entry in storage.list(&dir).unwrap_or_default() {
@@ -330,7 +330,7 @@ fn stored(storage: &Arc<MemoryStorage>, key: PartitionKey, mark: u64) -> Vec<Sto
 
 impl super::machine::Machine {
     /// The durability mark and the accepted ballot that a journal held when the process ended.
-    fn journaled(&self, key: PartitionKey) -> Option<(u64, synod_paxos::Ballot)> {
+    pub(crate) fn journaled(&self, key: PartitionKey) -> Option<(u64, synod_paxos::Ballot)> {
         let path = Path::new("/data/journal");
         let disk = self.storage.fork(1);
         let (store, _) =

@@ -64,6 +64,8 @@ mod process;
 mod queues;
 mod request;
 mod run;
+#[cfg(test)]
+mod scenarios;
 mod schedule;
 mod scheduled;
 mod setting;

@@ -187,3 +187,22 @@ pub(crate) fn grow(seed: u64, count: usize) -> Result<u64, Violation> {
     }
     Ok(world.event_count)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fault::Fault;
+    use crate::scenarios::run_scenario;
+
+    #[test]
+    fn operator_gives_up_no_disk_in_a_run_with_corruption() {
+        run_scenario(&Options { founder_count: 3, ..Options::calm(4, 3) }, |world| {
+            world.reach("a broker has joined", |it| it.controller.image().membership().is_some());
+            world.strike(Fault::EmptyDisk { broker: 0, lasts: SECOND });
+            world.reach("the broker waits with an empty disk", |it| it.machines[0].entry.is_some());
+            assert_eq!(world.repair(0), Some(Operation::Replace(1)));
+            world.options.faults.push(FaultKind::Corruption);
+            assert_eq!(world.repair(0), None);
+        });
+    }
+}

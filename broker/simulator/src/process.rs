@@ -245,6 +245,12 @@ impl Process {
         self.shard.replicas().find(|partition| partition.key() == key)
     }
 
+    /// The pending job that replays a state log.
+    #[cfg(test)]
+    pub(crate) fn replay_job(&self) -> Option<u64> {
+        self.jobs.iter().find(|(_, job)| matches!(job, Job::Work(Work::Load(..)))).map(|it| *it.0)
+    }
+
     /// Handles one input.
     ///
     /// # Errors

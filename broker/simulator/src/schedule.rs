@@ -264,7 +264,7 @@ impl World {
         replicas.filter(|it| is_ready(it.role())).map(|it| it.ballot()).max()
     }
 
-    fn controller_broker(&self) -> Option<usize> {
+    pub(crate) fn controller_broker(&self) -> Option<usize> {
         self.controller_ballot().map(|ballot| machine_of(ballot.node.0))
     }
 

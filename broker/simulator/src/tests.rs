@@ -19,17 +19,6 @@ const SEED_COUNT: u64 = 24;
 /// The same for each additional workload.
 const WORKLOAD_SEED_COUNT: u64 = 12;
 
-/// Small seeds beyond the first that failed once, each for another reason.
-const SEEDS: [u64; 8] = [673, 1253, 1769, 1783, 1867, 1956, 2180, 2864];
-/// The same with the brokers' own controller.
-const GOVERNED_SEEDS: [u64; 6] = [44, 77, 88, 111, 245, 800_592];
-/// … and with the WAL.
-const WAL_SEEDS: [u64; 5] = [567, 3645, 6369, 7087, 8898];
-const TRANSACTING_SEEDS: [u64; 3] = [631, 1395, 2596];
-const MOVING_SEEDS: [u64; 10] = [77, 273, 530, 1056, 1596, 2075, 6068, 6843, 7013, 9083];
-/// … without transactions and compaction.
-const PLAINLY_MOVING_SEEDS: [u64; 6] = [620, 1407, 1539, 4721, 7593, 7770];
-
 /// No run breaks an invariant.
 fn all_hold(runs: impl IntoIterator<Item = Run>) {
     for run in runs {
@@ -48,47 +37,6 @@ fn holds(run: &Run) -> Outcome {
         panic!("{violation}\nagain: {run}");
     }
     outcome
-}
-
-#[test]
-#[ignore = "slow"]
-fn seeds_that_failed_once_do_not_again() {
-    let scripted = SEEDS.map(|seed| Run::small(seed, Workload::SCRIPTED));
-    let governed = GOVERNED_SEEDS.map(|seed| Run::small(seed, Workload::GOVERNED));
-    let with_wal =
-        WAL_SEEDS.map(|seed| Run::small(seed, Workload { wal: true, ..Workload::GOVERNED }));
-    let transacting = TRANSACTING_SEEDS
-        .map(|seed| Run::small(seed, Workload { transacts: true, ..Workload::GOVERNED }));
-    // A coordinator that has not heard of a topic yet.
-    all_hold([Run::small(
-        629,
-        Workload { wal: true, transacts: true, compacts: true, ..Workload::SCRIPTED },
-    )]);
-    all_hold(MOVING_SEEDS.map(|seed| {
-        Run::small(
-            seed,
-            Workload { wal: true, transacts: true, compacts: true, ..Workload::MOVING },
-        )
-    }));
-    let moving = |seed| Run::small(seed, Workload { wal: true, ..Workload::MOVING });
-    all_hold(PLAINLY_MOVING_SEEDS.map(moving));
-    // Corruption of deleted records, and a late EndTxn behind a late AddPartitionsToTxn.
-    let third_party =
-        |seed| Run::small(seed, Workload { wal: true, third_party: true, ..Workload::SCRIPTED });
-    all_hold([5245, 5957, 7780, 8321].map(third_party));
-    // A producer's next epoch reaches a leader that is cut off and has missed the marker.
-    all_hold([Run::small(63, Workload { compacts: true, ..third_party(63).workload })]);
-    // A former voter has promised itself a higher ballot of the controller's round, and all new
-    // voters have missed the decision that added them.
-    all_hold(
-        [3081, 4020]
-            .map(|seed| Run::small(seed, Workload { queues: true, ..moving(seed).workload })),
-    );
-    // A leader's broker is replaced before its failover, while the controller changes.
-    all_hold([Run::small(33, Workload { transacts: true, ..moving(33).workload })]);
-    // Records are deleted on a full disk, and the process ends before there is space.
-    all_hold([Run::small(9, Workload { mirrors: true, ..moving(9).workload })]);
-    all_hold(scripted.into_iter().chain(governed).chain(with_wal).chain(transacting));
 }
 
 /// Every other seed uses the WAL, as brokers do unless told otherwise.
@@ -157,10 +105,7 @@ fn share_groups_finish_every_record_once_and_in_order_under_faults() {
 #[test]
 #[ignore = "slow"]
 fn mirrors_copy_their_sources_and_are_promoted_under_faults() {
-    // The source deletes the beginning of an open transaction in seed 760, and a marker in 5629.
-    all_hold((0..WORKLOAD_SEED_COUNT).chain([760, 5629]).map(|seed| {
-        Run::small(seed, Workload { mirrors: true, wal: seed % 2 == 0, ..Workload::MOVING })
-    }));
+    sweep(|seed| Workload { mirrors: true, wal: seed % 2 == 0, ..Workload::MOVING });
 }
 
 #[test]

@@ -87,3 +87,28 @@ impl Offsets {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn generations_restart_only_in_a_group_without_commits() {
+        let mut offsets = Offsets::default();
+        offsets.generation_told(0, 5, 0);
+        offsets.generation_told(0, 2, 0);
+        assert_eq!(offsets.next(0), (0, 2));
+        assert_eq!(offsets.committed(0, 0, 2, 2), Ok(()));
+        offsets.generation_told(0, 1, 1);
+        assert_eq!(offsets.next(0), (1, 2));
+    }
+
+    #[test]
+    fn late_response_from_before_a_restart_of_the_generations_is_ignored() {
+        let mut offsets = Offsets::default();
+        for generation in [5, 1, 5] {
+            offsets.generation_told(0, generation, 0);
+        }
+        assert_eq!(offsets.next(0), (0, 1));
+    }
+}

@@ -173,3 +173,28 @@ impl ExpectedState {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clients::key_of;
+
+    #[test]
+    fn removed_replica_may_start_empty_until_metadata_after_its_removal_adds_it_again() {
+        let replica = (NodeId(1), key_of(0));
+        let mut state = ExpectedState::default();
+        state.released.insert(replica, 10);
+        assert!(state.restarts(replica, 0), "it is still faulty");
+        assert!(state.restarts(replica, 10), "its broker has not seen the removal");
+        assert!(state.restarts(replica, 11), "it is added again");
+        assert!(!state.restarts(replica, 11));
+    }
+
+    #[test]
+    fn decided_metadata_that_cannot_be_read_may_have_raised_the_version() {
+        let mut state = ExpectedState::default();
+        assert!(state.check_version(true, &"a new message").is_err());
+        state.note_unseen(1);
+        assert_eq!(state.check_version(true, &"a new message"), Ok(()));
+    }
+}

@@ -128,3 +128,36 @@ impl Corruption {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clients::key_of;
+
+    const NODE: NodeId = NodeId(1);
+    const KEY: PartitionKey = key_of(0);
+
+    #[test]
+    fn corrupt_replica_need_not_claim_records_that_a_later_leader_truncated() {
+        let accepted = Ballot::new(1, NODE);
+        let found = Durable { accepted_ballot: accepted, log_end: 4, ..Durable::default() };
+        let mut corruption = Corruption::default();
+        corruption.note(NODE, KEY, 2, 10, accepted);
+        // The log has grown again in the turn that truncated it.
+        corruption.note_end(NODE, KEY, 12, false);
+        corruption.note_mark(NODE, KEY, accepted, 4);
+        assert_eq!(corruption.recovered(NODE, KEY, &found).unwrap_err().invariant, NAME);
+        corruption.note_mark(NODE, KEY, Ballot::new(2, NodeId(2)), 4);
+        assert_eq!(corruption.recovered(NODE, KEY, &found), Ok(()));
+    }
+
+    #[test]
+    fn recovered_log_may_be_longer_only_after_a_failed_turn() {
+        let found = Durable { log_end: 4, ..Durable::default() };
+        for failed in [false, true] {
+            let mut corruption = Corruption::default();
+            corruption.note_end(NODE, KEY, 3, failed);
+            assert_eq!(corruption.recovered(NODE, KEY, &found).is_ok(), failed);
+        }
+    }
+}

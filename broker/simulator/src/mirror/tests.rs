@@ -61,3 +61,33 @@ fn a_promotion_survives_the_death_of_a_leader_or_the_controller_at_every_step() 
         assert!(step_count > 3, "only {step_count} steps");
     }
 }
+
+/// A replica that is added later must see the transaction, or it would not abort it in a failover.
+#[test]
+fn open_transaction_is_kept_when_the_source_deletes_its_beginning() {
+    let workload = Workload { mirrors: true, ..Workload::GOVERNED };
+    let options = Options { workload, is_lean: true, ..Options::calm(3, 3) };
+    let (mut world, key) = (World::of(1, options, Vec::new(), None, false), key_of(0));
+    world.reach("the topic exists", |it| it.leader(key).is_some());
+    // Only this script changes the source.
+    world.agenda.retain(|event| !matches!(event, Event::Mirror));
+    world.healed_at = Some(world.now);
+    world.mirror.logs[0] = SourceLog::new(0);
+    let copy_batch_of = |world: &mut World, producer| {
+        world.mirror.logs[0].write(producer, &mut world.mirror.random);
+        for _ in 0..5 * SECOND / STEP {
+            world.serve_reads();
+            world.run_until(world.now + STEP).unwrap();
+        }
+        assert_eq!(world.invariants.decided.end(key), world.mirror.logs[0].end());
+        world.mirror.logs[0].end()
+    };
+    let (idempotent, transactional) = (0, 1);
+    let transaction_start = copy_batch_of(&mut world, idempotent);
+    let end = copy_batch_of(&mut world, transactional);
+    world.mirror.logs[0].delete_before(end);
+    world.invariants.deletion.allow(key, end);
+    copy_batch_of(&mut world, idempotent);
+    let view = world.view(world.leader(key).unwrap(), key).unwrap();
+    assert_eq!(view.log().start(), transaction_start);
+}

@@ -1,0 +1,140 @@
+//! Scenarios with controller elections, voter changes and failing state logs.
+
+use std::ops::Range;
+
+use synod_log::key::PartitionKey;
+use synod_node::controller::request::Operate;
+use synod_node::controller::{Ask, ControllerRequest};
+use synod_node::metadata::MetadataImage;
+use synod_node::metadata_quorum::METADATA_KEY;
+use synod_paxos::Role;
+use synod_wire::messages::operate_cluster::ClusterOperation;
+
+use super::run_scenario;
+use crate::admin::create_with;
+use crate::agenda::{Micros, SECOND};
+use crate::fault::{Fault, StorageFault};
+use crate::groups::OFFSETS_ID;
+use crate::options::Options;
+use crate::process::{Input, machine_of};
+use crate::world::{Event, World};
+
+impl World {
+    /// Runs until the cluster is idle, and returns the controller.
+    fn settle(&mut self) -> usize {
+        self.run_until(self.now + 3 * SECOND).unwrap();
+        self.controller_broker().expect("a controller")
+    }
+
+    /// Gives the controller all requests in one turn.
+    fn ask_controller(&mut self, asks: impl IntoIterator<Item = Ask>) {
+        let inputs = asks.into_iter().map(|ask| Input::Ask(ControllerRequest::new(ask).0));
+        self.turn(self.controller_broker().expect("a controller"), inputs.collect()).unwrap();
+    }
+
+    /// The broker that the newest metadata names as the controller.
+    fn recorded_controller(&self) -> Option<usize> {
+        self.controller.image().controller_id().map(|it| machine_of(it.0))
+    }
+}
+
+fn set_votes(brokers: Range<usize>, votes: bool) -> impl Iterator<Item = Ask> {
+    let operations = brokers.map(move |broker| ClusterOperation::Vote(broker as i32 + 1, votes));
+    operations.map(|it| Ask::Operate(Operate::new(it, false)))
+}
+
+fn has_voters(image: &MetadataImage, brokers: Range<usize>) -> bool {
+    image.membership().is_some_and(|it| it.voters.iter().map(|id| machine_of(id.0)).eq(brokers))
+}
+
+/// Outgoing voters may not campaign, and the new ones still consider themselves observers.
+#[test]
+fn controller_is_elected_after_all_new_voters_missed_their_addition() {
+    const OLD: Range<usize> = 0..3;
+    const NEW: Range<usize> = 3..6;
+    let knows = |world: &World, broker: usize| {
+        has_voters(&world.machines[broker].process.as_ref().unwrap().image(), NEW)
+    };
+    run_scenario(&Options { partition_count: 1, ..Options::calm(6, 3) }, |world| {
+        world.settle();
+        world.ask_controller(set_votes(NEW, false));
+        world.reach("the first three brokers vote", |it| has_voters(it.controller.image(), OLD));
+        let controller = world.settle();
+        world.ask_controller(set_votes(NEW, true).chain(set_votes(OLD, false)));
+        world.reach("the change is decided", |it| knows(it, controller));
+        let membership = world.controller.image().membership().unwrap();
+        assert!(membership.old_voters.iter().map(|id| machine_of(id.0)).eq(OLD));
+
+        world.network.cut(&NEW.map(|to| (controller, to)).collect::<Vec<_>>());
+        world.agenda.retain(|event| match event {
+            Event::Input { broker, input: Input::Packet(..), .. } => OLD.contains(broker),
+            _ => true,
+        });
+        let informed = |world: &World| (0..6).filter(|it| knows(world, *it)).collect::<Vec<_>>();
+        world.reach("only the old voters know it", |it| informed(it) == Vec::from_iter(OLD));
+        world.end(controller, true, None);
+        world.reach("a new voter is the controller", |world| {
+            world.recorded_controller().is_some_and(|it| NEW.contains(&it))
+        });
+    });
+}
+
+/// The log rejects the controller's first record for as long as the quorum counts as lost.
+#[test]
+fn leader_that_becomes_ready_without_a_quorum_becomes_the_controller() {
+    let unready_leader = |world: &World| {
+        let role = |broker| world.replica(broker, METADATA_KEY).map(|it| it.role());
+        (0..3).find(|it| matches!(role(*it), Some(Role::Leader { ready: false, .. })))
+    };
+    run_scenario(&Options::calm(3, 3), |world| {
+        let old = world.settle();
+        world.end(old, false, None);
+        world.reach("a successor is elected", |it| unready_leader(it).is_some());
+        let leader = unready_leader(world).unwrap();
+        let follower = (0..3).find(|it| ![old, leader].contains(it)).unwrap();
+        world.machines[follower].paused_until = Micros::MAX;
+        world.reach_replica((leader, METADATA_KEY), "the quorum is lost", |it| {
+            matches!(it.role(), Role::Leader { ready: false, quorum: false, .. })
+        });
+        world.machines[follower].paused_until = world.now;
+        world.agenda.add(world.now, Event::Wake { broker: follower });
+        let replica = world.reach_replica((leader, METADATA_KEY), "it is ready first", |it| {
+            matches!(it.role(), Role::Leader { ready: true, quorum: false, .. })
+        });
+        let round = replica.ballot().round;
+        world.reach("it is the controller in that round", |world| {
+            world.controller.image().controller_round() == Some(round)
+        });
+    });
+}
+
+#[test]
+fn controller_recovers_from_a_failed_write_or_sync_of_the_metadata_log() {
+    for fault in [StorageFault::Write, StorageFault::Sync] {
+        run_scenario(&Options::calm(3, 3), |world| {
+            let broker = world.settle();
+            world.strike(Fault::Storage { broker, fault });
+            world.ask_controller([create_with(([7; 16], "new", 1, 3), &[])]);
+            world.reach("the controller has stopped", |it| !it.machines[broker].is_up());
+        });
+    }
+}
+
+#[test]
+fn replay_that_fails_in_a_power_loss_is_not_a_violation() {
+    const KEY: PartitionKey = PartitionKey { topic: OFFSETS_ID, partition: 0 };
+    run_scenario(&Options { groups: true, small_log_size: 200, ..Options::calm(3, 3) }, |world| {
+        world.settle();
+        assert!(world.invariants.decided.end(KEY) > 0, "the group log has records");
+        let old = world.leader(KEY).unwrap();
+        world.end(old, false, None);
+        world.reach("the coordinator has moved", |it| it.leader(KEY) != Some(old));
+        let broker = world.leader(KEY).unwrap();
+        let replay = |world: &World| world.machines[broker].process.as_ref()?.replay_job();
+        world.reach("the replay is pending", |it| replay(it).is_some());
+        world.strike(Fault::PowerOff { broker, operations: 0, down: SECOND });
+        world.turn(broker, vec![Input::Job(replay(world).unwrap())]).unwrap();
+        let machine = &world.machines[broker];
+        assert!(!machine.is_up() || !machine.storage.is_powered(), "the replay lost power");
+    });
+}
