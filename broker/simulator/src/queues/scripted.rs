@@ -52,7 +52,7 @@ pub(crate) fn fetch_from_deposed_leader(bug: Option<Bug>) -> Checked {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{DEAD_KEY, JOBS_TOPIC};
+    use super::super::{DEAD_KEY, JOBS_TOPIC, Ledger};
     use super::*;
     use crate::agenda::{MS, Micros};
     use crate::fault::Fault;
@@ -67,26 +67,24 @@ mod tests {
 
     #[test]
     fn dead_letters_are_written_after_a_restart_without_any_fetch() {
-        // Workers reject records at random, so a seed may have none.
-        let counts = [1, 2, 3, 4, 5].map(restart_with_rejected_records);
-        println!("rejected records: {counts:?}");
-        assert!(counts.iter().any(|count| *count > 0));
-    }
-
-    /// The workers stop while the dead-letter topic is missing. Then all brokers restart. Returns
-    /// the number of rejected records.
-    fn restart_with_rejected_records(seed: u64) -> usize {
-        let mut world = calm_world(seed, None);
+        let mut world = calm_world(1, None);
         world.queues.dead_topic_due = Micros::MAX;
         world.queues.groups[0].has_dead_letters = true;
-        world.run_until(3 * SECOND).unwrap();
+        world.reach("the groups are configured", |it| !it.queues.workers.is_empty());
+        world.queues.workers.iter_mut().for_each(|it| it.rejects_all = true);
+        let rejected = |world: &World| {
+            world.invariants.queues.get(&(0, JOBS_KEY)).map(Ledger::rejected).unwrap_or_default()
+        };
+        world.reach("a rejection is confirmed", |it| !rejected(it).is_empty());
         world.stop_workers();
+        assert_eq!(world.leader(DEAD_KEY), None, "the dead-letter topic is still missing");
+
         world.strike(Fault::Blackout { down: 100 * MS });
         world.queues.dead_topic_due = 0;
-        world.run_until(15 * SECOND).unwrap();
-        let rejected = world.invariants.queues[&(0, JOBS_KEY)].rejected();
-        let dead = world.read_log(DEAD_KEY).unwrap().dead_offsets("queue 0", JOBS_TOPIC).unwrap();
-        assert!(rejected.is_subset(&dead), "seed {seed}: {rejected:?}, {dead:?}");
-        rejected.len()
+        world.reach("the rejected records are dead-lettered", |world| {
+            let dead =
+                world.read_log(DEAD_KEY).and_then(|it| it.dead_offsets("queue 0", JOBS_TOPIC));
+            dead.is_ok_and(|dead| rejected(world).is_subset(&dead))
+        });
     }
 }

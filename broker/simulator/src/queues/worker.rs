@@ -56,11 +56,20 @@ pub(super) struct Worker {
     doing: Doing,
     /// When the last request was sent, and the round in which its broker led then.
     sent: (Micros, Option<u32>),
+    /// Set by a script: it rejects every record.
+    pub(super) rejects_all: bool,
 }
 
 impl Worker {
     pub(super) fn new(group: usize, key: PartitionKey) -> Worker {
-        Worker { group, key, session: None, doing: Doing::Nothing, sent: (0, None) }
+        Worker {
+            group,
+            key,
+            session: None,
+            doing: Doing::Nothing,
+            sent: (0, None),
+            rejects_all: false,
+        }
     }
 
     /// The same worker, as if it had fetched from this process before.
@@ -208,6 +217,7 @@ impl World {
             let kind = match (&job, self.queues.random.below(20)) {
                 _ if self.misbehaves(2) => continue,
                 (None, _) => AckKind::Gap,
+                _ if self.queues.workers[index].rejects_all => AckKind::Reject,
                 (_, 0..15) if renews => AckKind::Renew,
                 (Some(job), _) if is_poison(job) => AckKind::Release,
                 (_, 0 | 1) => AckKind::Release,
