@@ -29,7 +29,7 @@ use synod_node::transactions::TRANSACTIONS_TOPIC;
 const INTERVAL: Micros = 50 * MS;
 
 /// Topics that come and go.
-const PASSING: [&str; 2] = ["passing a", "passing b"];
+const PASSING: [&str; 2] = ["passing-a", "passing-b"];
 
 /// Creates and deletes topics.
 #[derive(Debug, Default)]
@@ -105,17 +105,7 @@ impl World {
         }
         if self.options.passing_topics && self.healed_at.is_none() && self.now >= self.admin.due {
             self.admin.due = self.now + self.random.range(200 * MS, SECOND);
-            let name = self.random.pick(&PASSING);
-            let ask = match self.controller.has_topic(name) {
-                true => Ask::DeleteTopics(vec![TopicRef::Name(name.into())]),
-                false => {
-                    self.admin.created += 1;
-                    let mut id = *b"passing topic   ";
-                    id[13..].copy_from_slice(&self.admin.created.to_be_bytes()[5..]);
-                    let replicas = self.random.range(1, self.options.broker_count as u64);
-                    create((id, name, self.random.range(1, 2) as i32, replicas as usize))
-                }
-            };
+            let ask = self.next_passing_topic();
             return self.ask(ask);
         }
         // Beyond the horizon the heal waits for the first one.
@@ -127,6 +117,21 @@ impl World {
             self.admin.move_due = self.now + self.random.range(50 * MS, SECOND);
             let ask = self.next_move();
             self.ask(ask);
+        }
+    }
+
+    /// The request that creates a short-lived topic, or deletes it if it exists.
+    fn next_passing_topic(&mut self) -> Ask {
+        let name = self.random.pick(&PASSING);
+        match self.controller.has_topic(name) {
+            true => Ask::DeleteTopics(vec![TopicRef::Name(name.into())]),
+            false => {
+                self.admin.created += 1;
+                let mut id = *b"passing topic   ";
+                id[13..].copy_from_slice(&self.admin.created.to_be_bytes()[5..]);
+                let replicas = self.random.range(1, self.options.broker_count as u64);
+                create((id, name, self.random.range(1, 2) as i32, replicas as usize))
+            }
         }
     }
 
@@ -243,4 +248,24 @@ pub(crate) fn create_with(
 pub(crate) struct News {
     pub(crate) created: Vec<PartitionKey>,
     pub(crate) deleted: Vec<[u8; 16]>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::options::Options;
+    use crate::scenarios::run_scenario;
+
+    #[test]
+    fn passing_topics_are_created_written_and_deleted() {
+        run_scenario(&Options { passing_topics: true, ..Options::calm(3, 3) }, |world| {
+            for name in PASSING {
+                world.reach("the topic has records", |world| {
+                    let key = world.controller.key_of(name, 0);
+                    key.is_some_and(|key| world.invariants.decided.end(key) > 0)
+                });
+                world.reach("the topic is deleted", |world| !world.controller.has_topic(name));
+            }
+        });
+    }
 }

@@ -335,6 +335,7 @@ impl World {
         );
         if let Some(Ok(Appended { base_offset, .. })) = outcome
             && produce.acks == Acks::All
+            && !self.is_purged(produce.key)
             && (!self.unseen.contains(&produce.key)
                 || *base_offset < self.invariants.decided.end(produce.key))
         {

@@ -59,6 +59,12 @@ impl World {
         }
     }
 
+    /// Whether a partition's topic is permanently deleted. Its replicas close at once, so the
+    /// invariants miss their last votes and decisions.
+    pub(crate) fn is_purged(&self, key: PartitionKey) -> bool {
+        key != METADATA_KEY && self.controller.get(key).is_none()
+    }
+
     /// Whether a broker runs on an older copy of its disk: what that holds counts for nothing, as
     /// long as nobody listens to it.
     fn is_set_back(&self, broker: usize) -> bool {
@@ -173,7 +179,9 @@ impl World {
         }
         // Before it is ready it may learn of what was decided under earlier ballots.
         let set = partition.replica().replica_set();
-        if let (Role::Leader { ready: true, .. }, Some(set)) = (role, set) {
+        if let (Role::Leader { ready: true, .. }, Some(set)) = (role, set)
+            && !self.is_purged(key)
+        {
             let held =
                 |member: synod_paxos::NodeId| self.machines[machine_of(member.0)].held(member, key);
             s04_decided_end::check(key, ballot, set, decided_end, held)?;

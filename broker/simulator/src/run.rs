@@ -74,6 +74,8 @@ impl Run {
             workload.queues || workload.scheduled || workload.mirrors || workload.undeletes;
         // A full disk would purge the topics that the workloads need.
         drawn.faults.retain(|it| !workload.undeletes || *it != FaultKind::DiskFull);
+        // That workload restores every deleted topic.
+        drawn.passing_topics &= !workload.undeletes;
         if drawn.is_lean && self.scale == Scale::Small && self.seed % 20 != 19 {
             drawn = drawn.focused();
         }
