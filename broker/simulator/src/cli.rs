@@ -7,14 +7,14 @@ use std::time::Instant;
 
 use clap::Parser;
 
-use super::bug::Bug;
-use super::bug_search::search;
-use super::operator::grow;
-use super::options::Scale;
-use super::run::{Outcome, Run};
-use super::schedule::{Schedule, calm_hour};
-use super::shrink::shrink;
-use super::workload::Workload;
+use crate::bugs::bug::Bug;
+use crate::bugs::search::search;
+use crate::faults::network_partitions::{Schedule, calm_hour};
+use crate::options::Scale;
+use crate::run::{Outcome, Run};
+use crate::shrink::shrink;
+use crate::workloads::flags::Workload;
+use crate::workloads::operator::grow;
 
 /// Run the broker's replication, log and recovery code in a deterministic simulation.
 #[derive(Debug, Parser)]

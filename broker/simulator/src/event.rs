@@ -2,9 +2,9 @@
 
 use synod_log::key::PartitionKey;
 
-use super::process::{Input, Packet};
-use super::request::Answered;
-use super::strike::Undo;
+use crate::cluster::process::{Input, Packet};
+use crate::faults::fault_injection::Undo;
+use crate::workloads::request::Answered;
 
 /// What can happen.
 #[derive(Debug)]
@@ -18,7 +18,7 @@ pub(crate) enum Event {
     /// A packet reaches a broker once more, if the network is still at fault.
     Replay {
         broker: usize,
-        route: super::process::Route,
+        route: crate::cluster::process::Route,
         packet: Packet,
     },
     /// A broker goes on after a pause or a long turn.

@@ -2,10 +2,10 @@
 
 use synod_log::random::Random;
 
-use super::agenda::{MS, Micros, SECOND};
-use super::fault::FaultKind;
-use super::network::Weather;
-use super::workload::Workload;
+use crate::agenda::{MS, Micros, SECOND};
+use crate::cluster::network::Weather;
+use crate::faults::plan::FaultKind;
+use crate::workloads::flags::Workload;
 
 /// How much work one seed is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

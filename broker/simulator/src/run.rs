@@ -5,16 +5,16 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Once;
 
-use super::agenda::{Micros, SECOND};
-use super::bug::{Bug, Plant};
-use super::corruption::Target;
-use super::fault::FaultKind;
-use super::fault::{Planned, plan};
-use super::invariants::s26_queues::Ledger;
-use super::options::{Options, Scale};
-use super::violation::{Checked, Violation};
-use super::workload::Workload;
-use super::world::World;
+use crate::agenda::{Micros, SECOND};
+use crate::bugs::bug::{Bug, Plant};
+use crate::checks::violation::{Checked, Violation};
+use crate::faults::corruption::Target;
+use crate::faults::plan::FaultKind;
+use crate::faults::plan::{Planned, plan};
+use crate::invariants::s26_queues::Ledger;
+use crate::options::{Options, Scale};
+use crate::workloads::flags::Workload;
+use crate::world::World;
 
 /// Simulated time after which a run counts as endless.
 const LONGEST: Micros = 600 * SECOND;

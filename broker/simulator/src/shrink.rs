@@ -1,6 +1,6 @@
 //! Shrinks a failing run: removes faults as long as the run still fails in the same way.
 
-use super::run::{Outcome, Run};
+use crate::run::{Outcome, Run};
 
 /// Runs that shrinking may take.
 const MOST_RUNS: usize = 200;

@@ -2,16 +2,16 @@
 
 use clap::{Args as _, Parser as _};
 
-use super::bug::Bug;
-use super::bug_search::find;
-use super::cli::{Arguments, run_of};
-use super::corruption::Target;
-use super::fault::{Fault, FaultKind};
-use super::options::Options;
-use super::run::{Outcome, Run};
-use super::schedule::{Schedule, Shape, calm_hour, partition_five_brokers};
-use super::shrink::shrink;
-use super::workload::Workload;
+use crate::bugs::bug::Bug;
+use crate::bugs::search::find;
+use crate::cli::{Arguments, run_of};
+use crate::faults::corruption::Target;
+use crate::faults::network_partitions::{Schedule, Shape, calm_hour, partition_five_brokers};
+use crate::faults::plan::{Fault, FaultKind};
+use crate::options::Options;
+use crate::run::{Outcome, Run};
+use crate::shrink::shrink;
+use crate::workloads::flags::Workload;
 
 /// Seeds that every change has to survive. `docs/internals/testing.md` has the long sweeps.
 const SEED_COUNT: u64 = 24;
@@ -156,7 +156,7 @@ fn a_restart_after_failed_syncs_on_all_brokers_loses_nothing() {
 #[test]
 #[ignore = "slow"]
 fn three_brokers_become_forty_and_heal() {
-    super::operator::grow(1, 40).unwrap_or_else(|violation| panic!("{violation}"));
+    crate::workloads::operator::grow(1, 40).unwrap_or_else(|violation| panic!("{violation}"));
 }
 
 /// A failing seed becomes a few faults that still fail in the same way, and the printed command

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::agenda::Micros;
+use crate::agenda::Micros;
 
 /// Hashes everything that happens; prints it when asked to.
 #[derive(Debug)]

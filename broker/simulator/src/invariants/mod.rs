@@ -87,13 +87,13 @@ use self::s23_compaction::Compacted;
 use self::s25_deliveries::Deliveries;
 use self::s26_queues::Ledger;
 use self::s27_schedules::Schedules;
-use super::compaction::{COMPACTED_ID, COMPACTED_KEY, is_compacted};
-use super::history::{FIRST_TIMESTAMP, History};
-use super::mirror::{self, is_mirrored};
-use super::queues::is_of_queues;
-use super::scheduled::is_of_schedules;
-use super::transactions::is_transacted;
-use super::violation::Checked;
+use crate::checks::history::{FIRST_TIMESTAMP, History};
+use crate::checks::violation::Checked;
+use crate::workloads::compaction::{COMPACTED_ID, COMPACTED_KEY, is_compacted};
+use crate::workloads::mirror::{self, is_mirrored};
+use crate::workloads::queues::is_of_queues;
+use crate::workloads::scheduled::is_of_schedules;
+use crate::workloads::transactions::is_transacted;
 use synod_node::metadata_quorum::METADATA_KEY;
 
 /// What the invariants remember of a run.

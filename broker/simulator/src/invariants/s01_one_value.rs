@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use synod_log::batch::BatchHeader;
 use synod_log::key::PartitionKey;
 
-use crate::violation::{Checked, Violation, demand};
+use crate::checks::violation::{Checked, Violation, demand};
 
 pub(crate) const NAME: &str = "S1 one value per offset";
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use synod_log::key::PartitionKey;
 use synod_paxos::{Ballot, Role};
 
-use crate::violation::{Checked, demand};
+use crate::checks::violation::{Checked, demand};
 
 pub(crate) const NAME: &str = "S2 one leader per round";
 

@@ -8,7 +8,7 @@ use synod_log::journal::PartitionDurable;
 use synod_log::key::PartitionKey;
 use synod_paxos::{Ballot, Durable, Message, NodeId};
 
-use crate::violation::{Checked, demand};
+use crate::checks::violation::{Checked, demand};
 
 pub(crate) const NAME: &str = "S3 said is durable";
 

@@ -3,7 +3,7 @@
 use synod_log::key::PartitionKey;
 use synod_paxos::{Ballot, NodeId, ReplicaSet};
 
-use crate::violation::{Checked, demand};
+use crate::checks::violation::{Checked, demand};
 
 pub(crate) const NAME: &str = "S4 decided is durable on a majority";
 

@@ -3,8 +3,8 @@
 use synod_log::key::PartitionKey;
 
 use super::s01_one_value::OneValue;
-use crate::history::History;
-use crate::violation::{Checked, demand};
+use crate::checks::history::History;
+use crate::checks::violation::{Checked, demand};
 
 pub(crate) const NAME: &str = "S5 acked is kept";
 

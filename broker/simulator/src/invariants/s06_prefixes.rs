@@ -5,7 +5,7 @@ use synod_log::batch::BatchHeader;
 use synod_log::key::PartitionKey;
 
 use super::s01_one_value::OneValue;
-use crate::violation::{Checked, Violation, demand};
+use crate::checks::violation::{Checked, Violation, demand};
 
 pub(crate) const NAME: &str = "S6 equal prefixes";
 

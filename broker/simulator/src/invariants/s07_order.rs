@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use synod_log::batch::BatchHeader;
 use synod_log::key::PartitionKey;
 
-use crate::violation::{Checked, demand};
+use crate::checks::violation::{Checked, demand};
 
 pub(crate) const NAME: &str = "S7 order of a producer";
 

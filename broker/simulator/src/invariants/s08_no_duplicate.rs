@@ -3,8 +3,8 @@
 use synod_log::batch::BatchHeader;
 use synod_log::key::PartitionKey;
 
-use crate::history::BatchHistory;
-use crate::violation::{Checked, demand};
+use crate::checks::history::BatchHistory;
+use crate::checks::violation::{Checked, demand};
 
 pub(crate) const NAME: &str = "S8 no duplicate";
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use synod_log::key::PartitionKey;
 
-use crate::violation::{Checked, demand};
+use crate::checks::violation::{Checked, demand};
 
 pub(crate) const NAME: &str = "S9 high watermark";
 

@@ -8,8 +8,8 @@ use synod_log::key::PartitionKey;
 
 use super::s23_compaction::Compacted;
 use super::s25_deliveries::FIRST_PRODUCER_ID;
-use crate::transactions::Told;
-use crate::violation::{Checked, Violation, demand};
+use crate::checks::violation::{Checked, Violation, demand};
+use crate::workloads::transactions::Told;
 use synod_node::transactions::{Ended, Outcome, Phase, Producer, TransactionRecord};
 
 const NAME: &str = "S11 transactions are whole";

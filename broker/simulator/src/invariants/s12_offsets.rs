@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::violation::{Checked, demand};
+use crate::checks::violation::{Checked, demand};
 
 pub(crate) const NAME: &str = "S12 committed offsets";
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::agenda::Micros;
-use crate::violation::{Checked, demand};
+use crate::checks::violation::{Checked, demand};
 use synod_node::groups::Partition;
 
 pub(crate) const NAME: &str = "S13 one owner per partition";

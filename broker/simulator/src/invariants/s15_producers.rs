@@ -8,7 +8,7 @@ use synod_log::key::PartitionKey;
 use synod_log::producers::ProducerStates;
 
 use super::s15_state::NAME;
-use crate::violation::{Checked, demand};
+use crate::checks::violation::{Checked, demand};
 
 /// Batches that are remembered of each producer.
 const REMEMBERED: usize = 5;

@@ -10,7 +10,7 @@ use synod_log::key::PartitionKey;
 use synod_paxos::{Ballot, NodeId};
 use synod_wire::batch::Batches;
 
-use crate::violation::{Checked, Violation, demand};
+use crate::checks::violation::{Checked, Violation, demand};
 use synod_node::metadata::{LEVEL, MetadataImage, MetadataRecord};
 use synod_node::metadata_quorum::decode;
 use synod_node::state_log::{StateError, StateMachine};
@@ -177,7 +177,7 @@ impl ExpectedState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clients::key_of;
+    use crate::workloads::clients::key_of;
 
     #[test]
     fn removed_replica_may_start_empty_until_metadata_after_its_removal_adds_it_again() {

@@ -1,7 +1,7 @@
 //! S16: a batch is in no log if all its attempts failed with a definite error.
 
-use crate::history::History;
-use crate::violation::{Checked, demand};
+use crate::checks::history::History;
+use crate::checks::violation::{Checked, demand};
 
 pub(crate) const NAME: &str = "S16 definite errors";
 

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_log::key::PartitionKey;
 use synod_paxos::{Ballot, Durable, NodeId};
 
-use crate::corruption::Target;
-use crate::violation::{Checked, demand};
+use crate::checks::violation::{Checked, demand};
+use crate::faults::corruption::Target;
 
 pub(crate) const NAME: &str = "S17 faulty never denies";
 const NAME_INTACT: &str = "S17 intact is not faulty";
@@ -132,7 +132,7 @@ impl Corruption {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clients::key_of;
+    use crate::workloads::clients::key_of;
 
     const NODE: NodeId = NodeId(1);
     const KEY: PartitionKey = key_of(0);

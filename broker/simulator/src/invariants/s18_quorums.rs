@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use synod_log::key::PartitionKey;
 use synod_paxos::{Ballot, NodeId, ReplicaSet};
 
-use crate::violation::{Checked, demand};
+use crate::checks::violation::{Checked, demand};
 
 pub(crate) const NAME: &str = "S18 quorums intersect";
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use synod_log::key::PartitionKey;
 
-use crate::violation::{Checked, demand};
+use crate::checks::violation::{Checked, demand};
 
 pub(crate) const NAME: &str = "S19 deletion by decision";
 

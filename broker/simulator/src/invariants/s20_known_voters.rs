@@ -7,7 +7,7 @@ use synod_log::identity::InitialMembership;
 use synod_paxos::{Message, NodeId};
 use synod_server::simulation::Introduction;
 
-use crate::violation::{Checked, demand};
+use crate::checks::violation::{Checked, demand};
 
 pub(crate) const NAME: &str = "S20 no unknown incarnation votes";
 

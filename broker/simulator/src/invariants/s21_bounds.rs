@@ -1,6 +1,6 @@
 //! S21: memory and queues are bounded: a process never queues more than its load can explain.
 
-use crate::violation::{Checked, demand};
+use crate::checks::violation::{Checked, demand};
 
 pub(crate) const NAME: &str = "S21 bounded queues";
 

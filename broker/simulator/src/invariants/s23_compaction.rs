@@ -9,7 +9,7 @@ use synod_log::batch::{Batch, Marker};
 use synod_log::transactions::AbortedTransaction;
 use synod_wire::batch::Batches;
 
-use crate::violation::{Checked, Violation, demand};
+use crate::checks::violation::{Checked, Violation, demand};
 use synod_node::state_log::EncodedRecord;
 
 pub(crate) const NAME: &str = "S23 compaction keeps the last values";

@@ -14,7 +14,7 @@ use synod_etcd::messages::{
 };
 use synod_etcd::protobuf::{Budget, Message};
 
-use crate::violation::{Checked, Violation, demand};
+use crate::checks::violation::{Checked, Violation, demand};
 
 const KEYS: &str = "S24 keys are strictly serializable";
 const WATCHES: &str = "S24 watches tell everything once";

@@ -9,7 +9,7 @@ use synod_log::key::PartitionKey;
 use synod_node::transactions::Outcome;
 
 use super::s23_compaction::Compacted;
-use crate::violation::{Checked, Violation, demand};
+use crate::checks::violation::{Checked, Violation, demand};
 
 pub(crate) const NAME: &str = "S25 deliveries to third-party producers";
 

@@ -13,7 +13,7 @@ use synod_node::queues::{Ack, AckKind};
 use synod_wire::batch::{Batches, Record};
 
 use crate::agenda::{MS, Micros};
-use crate::violation::{Checked, Violation, demand};
+use crate::checks::violation::{Checked, Violation, demand};
 
 pub(crate) const FINISHED: &str = "S26 every record is accepted or dead-lettered";
 const ONCE: &str = "S26 no delivery after a confirmed acknowledgement";

@@ -13,7 +13,7 @@ use synod_wire::batch::{Batches, Record};
 use synod_wire::partition_for_key;
 use synod_wire::schedule::SCHEDULE_ID;
 
-use crate::violation::{Checked, Violation, demand};
+use crate::checks::violation::{Checked, Violation, demand};
 
 pub(crate) const NAME: &str = "S27 scheduled delivery";
 

@@ -7,8 +7,8 @@ use synod_log::batch::Batch;
 use synod_node::groups::CommittedOffset;
 use synod_node::metadata::mirror::MirroredPartition;
 
-use crate::mirror::source::{FIRST_EPOCH, FIRST_TIMESTAMP, SourceLog, marker};
-use crate::violation::{Checked, Violation, demand};
+use crate::checks::violation::{Checked, Violation, demand};
+use crate::workloads::mirror::source::{FIRST_EPOCH, FIRST_TIMESTAMP, SourceLog, marker};
 
 const SAME: &str = "S28 the source's batches, without omissions";
 const ORDER: &str = "S28 copies before the promotion, clients' batches after it";

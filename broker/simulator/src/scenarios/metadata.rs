@@ -11,12 +11,12 @@ use synod_paxos::Role;
 use synod_wire::messages::operate_cluster::ClusterOperation;
 
 use super::run_scenario;
-use crate::admin::create_with;
 use crate::agenda::{Micros, SECOND};
-use crate::fault::{Fault, StorageFault};
-use crate::groups::OFFSETS_ID;
+use crate::cluster::process::{Input, machine_of};
+use crate::faults::plan::{Fault, StorageFault};
 use crate::options::Options;
-use crate::process::{Input, machine_of};
+use crate::workloads::admin::create_with;
+use crate::workloads::groups::OFFSETS_ID;
 use crate::world::{Event, World};
 
 impl World {

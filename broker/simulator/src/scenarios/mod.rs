@@ -5,14 +5,15 @@
 //! several seeds, so that it cannot depend on one order of events.
 
 mod metadata;
+mod partial_outage;
 mod storage;
 
 use synod_log::key::PartitionKey;
 use synod_node::partition::Partition;
 
 use crate::agenda::{Micros, SECOND};
-use crate::clients::key_of;
 use crate::options::Options;
+use crate::workloads::clients::key_of;
 use crate::world::World;
 
 const SEED_COUNT: u64 = 3;

@@ -8,11 +8,11 @@ use synod_node::partition::Partition;
 
 use super::run_scenario;
 use crate::agenda::{MS, SECOND};
-use crate::clients::key_of;
-use crate::corruption::{Stored, stored};
-use crate::fault::Fault;
+use crate::cluster::process::{Input, node};
+use crate::faults::corruption::{Stored, stored};
+use crate::faults::plan::Fault;
 use crate::options::Options;
-use crate::process::{Input, node};
+use crate::workloads::clients::key_of;
 use crate::world::World;
 
 const KEY: PartitionKey = key_of(0);

@@ -1,0 +1,160 @@
+//! The simulated network. Each directed link can delay, lose, duplicate and reorder messages,
+//! stall, or be cut.
+
+use crate::agenda::Micros;
+use crate::cluster::process::Packet;
+use synod_log::random::Random;
+use synod_node::messages::ControlMessage;
+use synod_server::simulation::Tunnel;
+
+/// How bad the links are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Weather {
+    /// Least and greatest delay.
+    pub(crate) delay: (Micros, Micros),
+    pub(crate) loss_percent: u64,
+    /// How often a packet arrives again, and how much later at most.
+    pub(crate) replay_percent: u64,
+    pub(crate) replay_delay: Micros,
+    /// Packets overtake each other.
+    pub(crate) reorders: bool,
+}
+
+impl Weather {
+    /// What a healthy local network does.
+    pub(crate) const FAIR: Weather = Weather {
+        delay: (100, 400),
+        loss_percent: 0,
+        replay_percent: 0,
+        replay_delay: 0,
+        reorders: false,
+    };
+}
+
+/// What a spoiled link loses.
+const SPOILED_LOSS_PERCENT: u64 = 50;
+
+#[derive(Debug, Default)]
+struct Link {
+    /// Its TLS, if it has been used since it was cut.
+    tunnel: Option<Box<Tunnel>>,
+    /// How many faults cut it at the moment.
+    cuts: u32,
+    /// Nothing arrives before.
+    clogged_until: Micros,
+    /// When the packet sent last arrives.
+    last_arrival: Micros,
+    /// Loses about every second packet until then.
+    spoiled_until: Micros,
+}
+
+/// All directed links of a cluster.
+#[derive(Debug)]
+pub(crate) struct Network {
+    count: usize,
+    links: Vec<Link>,
+    weather: Weather,
+}
+
+impl Network {
+    pub(crate) fn new(count: usize, weather: Weather) -> Network {
+        Network { count, links: (0..count * count).map(|_| Link::default()).collect(), weather }
+    }
+
+    fn link(&mut self, from: usize, to: usize) -> &mut Link {
+        &mut self.links[from * self.count + to]
+    }
+
+    /// When a packet sent now arrives: not at all, once, or more often.
+    pub(crate) fn arrivals(
+        &mut self,
+        from: usize,
+        to: usize,
+        now: Micros,
+        random: &mut Random,
+    ) -> [Option<Micros>; 2] {
+        let Weather { delay, loss_percent, replay_percent, replay_delay, reorders } = self.weather;
+        let spoiled = now < self.link(from, to).spoiled_until;
+        let loss_percent = if spoiled { SPOILED_LOSS_PERCENT } else { loss_percent };
+        if self.is_cut(from, to) || random.chance(loss_percent) {
+            return [None, None];
+        }
+        let sent = now + random.range(delay.0, delay.1);
+        let link = self.link(from, to);
+        let mut at = sent.max(link.clogged_until);
+        if !reorders {
+            at = at.max(link.last_arrival);
+            link.last_arrival = at;
+        }
+        let again = random.chance(replay_percent).then(|| at + random.range(0, replay_delay));
+        [Some(at), again]
+    }
+
+    /// A packet after its way through frames and TLS.
+    pub(crate) fn through_tls(&mut self, from: usize, to: usize, packet: Packet) -> Packet {
+        let dial =
+            || Tunnel::dial(from as u32 + 1, to as u32 + 1).expect("brokers trust each other");
+        let tunnel = self.link(from, to).tunnel.get_or_insert_with(|| Box::new(dial()));
+        let mut send = |messages| tunnel.send(messages).expect("brokers understand each other");
+        match packet {
+            Packet::Heartbeat => packet,
+            Packet::Call(message) => Packet::Call(send(vec![message]).remove(0)),
+            Packet::Control(messages) => Packet::Control(send(messages)),
+            Packet::Messages(messages) => {
+                let arrived = send(messages.into_iter().map(ControlMessage::Partition).collect());
+                let arrived = arrived.into_iter().map(|message| match message {
+                    ControlMessage::Partition(message) => message,
+                    other => panic!("{other:?} was not sent"),
+                });
+                Packet::Messages(arrived.collect())
+            }
+        }
+    }
+
+    pub(crate) fn is_cut(&self, from: usize, to: usize) -> bool {
+        self.links[from * self.count + to].cuts > 0
+    }
+
+    /// Whether packets pass both ways.
+    pub(crate) fn connects(&self, one: usize, other: usize) -> bool {
+        one == other || !self.is_cut(one, other) && !self.is_cut(other, one)
+    }
+
+    pub(crate) fn cut(&mut self, links: &[(usize, usize)]) {
+        for (from, to) in links {
+            let link = self.link(*from, *to);
+            (link.cuts, link.tunnel) = (link.cuts + 1, None);
+        }
+    }
+
+    pub(crate) fn restore(&mut self, links: &[(usize, usize)]) {
+        for (from, to) in links {
+            let link = self.link(*from, *to);
+            link.cuts = link.cuts.saturating_sub(1);
+        }
+    }
+
+    pub(crate) fn clog(&mut self, links: &[(usize, usize)], until: Micros) {
+        for (from, to) in links {
+            let link = self.link(*from, *to);
+            link.clogged_until = link.clogged_until.max(until);
+        }
+    }
+
+    pub(crate) fn spoil(&mut self, links: &[(usize, usize)], until: Micros) {
+        for (from, to) in links {
+            self.link(*from, *to).spoiled_until = until;
+        }
+    }
+
+    /// No more faults.
+    pub(crate) fn heal(&mut self, now: Micros) {
+        self.weather = Weather::FAIR;
+        for link in &mut self.links {
+            link.cuts = 0;
+            link.clogged_until = link.clogged_until.min(now);
+            link.spoiled_until = 0;
+            link.last_arrival = link.last_arrival.min(now);
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! Share groups: each seed draws their configs, and workers consume a topic of jobs and, if the run
+//! has one, the compacted topic. Group membership is left out, because it decides only which
+//! partitions a worker fetches from.
+
+mod scripted;
+mod worker;
+
+use std::collections::BTreeSet;
+
+use synod_log::key::PartitionKey;
+use synod_log::random::Random;
+use synod_node::controller::Ask;
+use synod_node::controller::request::{
+    AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, ResourceChange,
+};
+use synod_node::metadata::{MetadataImage, QUEUE_LEVEL};
+
+pub(crate) use self::scripted::fetch_from_deposed_leader;
+use self::worker::Worker;
+use crate::agenda::{MS, Micros};
+use crate::checks::violation::{Checked, Violation};
+use crate::invariants::s26_queues::{self, Ledger, Log, Rules};
+use crate::workloads::admin::create_with;
+use crate::workloads::compaction::{COMPACTED_KEY, COMPACTED_TOPIC};
+use crate::workloads::key_writers::{KeyWriters, NAMED_KEYS};
+use crate::world::{Event, World};
+
+pub(crate) const JOBS_KEY: PartitionKey =
+    PartitionKey { topic: *b"jobs of a queue!", partition: 0 };
+const JOBS_TOPIC: &str = "jobs";
+
+const DEAD_KEY: PartitionKey = PartitionKey { topic: *b"the dead letters", partition: 0 };
+const DEAD_TOPIC: &str = "dlq.jobs";
+
+const GROUPS: usize = 2;
+
+/// Workers of each group on each partition.
+const WORKERS: usize = 3;
+
+/// The broker settings that allow group configs which fit into a run.
+pub(crate) const GROUP_BOUNDS: [(&str, &str); 3] = [
+    ("group.share.min.record.lock.duration.ms", "1"),
+    ("group.share.max.delivery.count.limit", "200"),
+    ("group.share.min.partition.max.record.locks", "1"),
+];
+
+/// Whether a partition holds jobs or dead letters.
+pub(crate) fn is_of_queues(key: PartitionKey) -> bool {
+    key == JOBS_KEY || key == DEAD_KEY
+}
+
+/// All clients of the queues.
+#[derive(Debug)]
+pub(crate) struct Queues {
+    pub(crate) writers: KeyWriters,
+    groups: Vec<Rules>,
+    workers: Vec<Worker>,
+    /// Until then the dead-letter topic is missing.
+    dead_topic_due: Micros,
+    member_count: u64,
+    random: Random,
+}
+
+impl Queues {
+    pub(crate) fn new(seed: u64) -> Queues {
+        let mut random = Random::of(seed, 20);
+        let group = |index| {
+            let has_dead_letters = random.chance(75);
+            Rules {
+                group: format!("queue {index}").into(),
+                is_ordered: random.chance(50),
+                read_committed: random.chance(50),
+                has_dead_letters,
+                // Without dead letters, a record that ran out of deliveries would look lost.
+                delivery_limit: if has_dead_letters { random.pick(&[2, 3, 5]) } else { 200 },
+                lock: random.pick(&[100, 300]) * MS,
+                backoff: random.pick(&[0, 0, 40]) * MS,
+                max_locks: random.pick(&[5, 100, 2_000]),
+            }
+        };
+        Queues {
+            writers: KeyWriters::new(Random::of(seed, 21), u64::from(NAMED_KEYS) + 2, 100 * MS),
+            groups: (0..GROUPS).map(group).collect(),
+            workers: Vec::new(),
+            dead_topic_due: random.pick(&[0, 0, 2_000]) * MS,
+            member_count: 0,
+            random,
+        }
+    }
+
+    fn are_configured(&self, image: &MetadataImage) -> bool {
+        self.groups.iter().all(|it| !image.group_configs(&it.group).is_empty())
+    }
+}
+
+fn configure(rules: &Rules) -> ResourceChange {
+    let either = |is_set, set: &str, unset: &str| if is_set { set } else { unset }.to_owned();
+    let configs = [
+        ("share.auto.offset.reset", "earliest".into()),
+        ("share.ordering", either(rules.is_ordered, "key", "none")),
+        (
+            "share.isolation.level",
+            either(rules.read_committed, "read_committed", "read_uncommitted"),
+        ),
+        ("errors.deadletterqueue.topic.name", either(rules.has_dead_letters, DEAD_TOPIC, "")),
+        ("errors.deadletterqueue.copy.record.enable", rules.is_ordered.to_string()),
+        ("share.delivery.count.limit", rules.delivery_limit.to_string()),
+        ("share.record.lock.duration.ms", (rules.lock / MS).to_string()),
+        ("share.retry.backoff.ms", (rules.backoff / MS).to_string()),
+        ("share.retry.backoff.max.ms", (4 * rules.backoff / MS).to_string()),
+        ("share.partition.max.record.locks", rules.max_locks.to_string()),
+    ];
+    let changes = configs
+        .map(|(name, it)| ConfigChange { name: name.into(), operation: ConfigOperation::Set(it) });
+    let resource = ConfigResource::Group(rules.group.to_string());
+    ResourceChange { resource, replace: false, changes: changes.into() }
+}
+
+impl World {
+    /// The next request that sets the queues up. The workers start when the groups are configured.
+    pub(crate) fn set_up_queues(&mut self) -> Option<Ask> {
+        let (image, replicas) = (self.controller.image(), self.options.replica_count);
+        if !self.controller.has_topic(JOBS_TOPIC) {
+            return Some(create_with((JOBS_KEY.topic, JOBS_TOPIC, 1, replicas), &[]));
+        }
+        if !image.has_level(QUEUE_LEVEL) {
+            return None;
+        }
+        if !self.queues.are_configured(image) {
+            let resources = self.queues.groups.iter().map(configure).collect();
+            return Some(Ask::AlterConfigs(AlterConfigs { resources, validate_only: false }));
+        }
+        if self.queues.workers.is_empty() {
+            for (group, key) in self.share_partitions() {
+                for _ in 0..WORKERS {
+                    self.agenda.add(self.now, Event::Work(self.queues.workers.len()));
+                    self.queues.workers.push(Worker::new(group, key));
+                }
+            }
+        }
+        let is_due = self.now >= self.queues.dead_topic_due;
+        let enabled = [("errors.deadletterqueue.group.enable", "true")];
+        (is_due && !self.controller.has_topic(DEAD_TOPIC))
+            .then(|| create_with((DEAD_KEY.topic, DEAD_TOPIC, 1, replicas), &enabled))
+    }
+
+    /// Each group's index with each partition that it consumes.
+    fn share_partitions(&self) -> Vec<(usize, PartitionKey)> {
+        let keys = [Some(JOBS_KEY), self.options.workload.compacts.then_some(COMPACTED_KEY)];
+        keys.into_iter().flatten().flat_map(|key| (0..GROUPS).map(move |it| (it, key))).collect()
+    }
+
+    /// Once all replicas are equal: fails if a record is not finished. The caller allows time for
+    /// that, but not for the errors of [`World::check_queues`].
+    pub(crate) fn check_queues_are_drained(&self) -> Checked {
+        self.for_each_queue(Ledger::check_finished)
+    }
+
+    /// What can only be checked at the end.
+    pub(crate) fn check_queues(&self) -> Checked {
+        self.for_each_queue(Ledger::check_end)
+    }
+
+    fn for_each_queue(
+        &self,
+        check: impl Fn(&Ledger, &Rules, &Log, &BTreeSet<u64>) -> Checked,
+    ) -> Checked {
+        if !self.options.workload.queues || !self.controller.image().has_level(QUEUE_LEVEL) {
+            return Ok(());
+        }
+        let dead_letters = self.read_log(DEAD_KEY)?;
+        let unused = Ledger::default();
+        self.share_partitions().into_iter().try_for_each(|(group, key)| {
+            let rules = &self.queues.groups[group];
+            let topic = if key == JOBS_KEY { JOBS_TOPIC } else { COMPACTED_TOPIC };
+            let dead = dead_letters.dead_offsets(&rules.group, topic)?;
+            let ledger = self.invariants.queues.get(&(group, key)).unwrap_or(&unused);
+            check(ledger, rules, &self.read_log(key)?, &dead)
+        })
+    }
+
+    fn read_log(&self, key: PartitionKey) -> Result<Log, Violation> {
+        let found = self.leader(key).and_then(|it| Some((it, self.view(it, key)?)));
+        let missing = || Violation::new(s26_queues::FINISHED, format!("{key} has no leader"));
+        let (broker, view) = found.ok_or_else(missing)?;
+        let end = self.invariants.decided.end(key);
+        Log::parse([self.bytes_of(broker, key, 0, end)?], view.log().aborted_transactions(0, end))
+    }
+}
