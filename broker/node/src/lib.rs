@@ -5,6 +5,9 @@
 //! [`shard`] is the entry point and describes the main loop. The server and the simulator both
 //! drive it.
 //!
+//! This package re-exports five others. `replica` builds on `cluster`; `groups` and `kv` build on
+//! both, and `queues` on `groups`.
+//!
 //! | module | owns |
 //! |---|---|
 //! | [`shard`] | a subset of a broker's partitions, with their input events and outputs |

@@ -9,7 +9,8 @@ use synod_server::{Program, ServeError};
 
 use super::output;
 use crate::config::{Layers, Loaded, Problem, Source, import_hint};
-use crate::{console, logging};
+use crate::console;
+use crate::logging;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -8,8 +8,8 @@
 //!
 //! That describes `classic` groups. Consumer groups (KIP-848) and share groups are in `modern`.
 //!
-//! This module does no I/O and reads no clock: a [`Host`](synod_replica::host::Host) passes in requests,
-//! ticks and decided records, and appends the proposals to the log.
+//! This module does no I/O and reads no clock: a [`Host`](synod_replica::host::Host) passes in
+//! requests, ticks and decided records, and appends the proposals to the log.
 
 mod admin;
 mod cause;

@@ -17,8 +17,8 @@
 //! on the client's behalf, and the producer's epoch is bumped at the end of each transaction.
 //!
 //! A new coordinator finds every Prepared transaction in the log, and resends its markers. This
-//! module does no I/O and reads no clock: a [`Host`](synod_replica::host::Host) passes in requests and
-//! decided records, and markers are sent as [calls](synod_replica::calls).
+//! module does no I/O and reads no clock: a [`Host`](synod_replica::host::Host) passes in requests
+//! and decided records, and markers are sent as [calls](synod_replica::calls).
 
 mod coordinator;
 mod error;

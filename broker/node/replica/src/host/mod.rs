@@ -6,9 +6,8 @@
 //! leadership. It proposes the records of requests, and snapshots that keep the log short. It
 //! confirms reads with a quorum, and writes checkpoints of large states.
 //!
-//! A new kind of state is a folder with a [`StateMachine`](synod_cluster::state_log::StateMachine) and a
-//! [`TopicService`], and one line where the shard registers its
-//! [`Kind`]s.
+//! A new kind of state is a folder with a [`StateMachine`](synod_cluster::state_log::StateMachine)
+//! and a [`TopicService`], and one line where the shard registers its [`Kind`]s.
 
 mod checkpoints;
 mod load;

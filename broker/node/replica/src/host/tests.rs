@@ -4,20 +4,16 @@
 
 pub(crate) mod counters;
 
-use std::collections::BTreeSet;
 use std::sync::mpsc;
 
-use synod_cluster::metadata::{BrokerId, MetadataImage, MetadataRecord, TopicId};
 use synod_cluster::reply::Reply;
 use synod_cluster::state_log::{Now, Unserved, set_small_log_size};
-use synod_log::key::PartitionKey;
 use synod_log::random::Random;
 use synod_paxos::NodeId;
 
 use self::counters::{Add, Refusal, kind};
-use super::{Hosts, PartitionTable};
+use super::Hosts;
 use crate::calls::Port;
-use crate::partition::Partition;
 use crate::partition::tests::KEY;
 use crate::partition::tests::schedules::{heal, strike};
 use crate::testing::cluster::Cluster;

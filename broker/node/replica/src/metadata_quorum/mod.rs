@@ -1,9 +1,9 @@
 //! The metadata group on this broker: its replica, the state replayed from its log, the controller.
 //!
 //! Controller requests become records of the metadata log through the shared runtime for replicated
-//! state ([`StateLog`](synod_cluster::state_log::StateLog)). Decided records are applied to an image, which
-//! is published to the whole broker before the response is sent. [`Group`] implements this;
-//! [`Control`] also reopens the log after the replica has stopped.
+//! state ([`StateLog`](synod_cluster::state_log::StateLog)). Decided records are applied to an
+//! image, which is published to the whole broker before the response is sent. [`Group`] implements
+//! this; [`Control`] also reopens the log after the replica has stopped.
 
 mod codec;
 mod group;

@@ -25,7 +25,8 @@ pub struct MetadataConfig {
 }
 
 impl MetadataConfig {
-    /// `topic` has the settings of [`metadata_log`](synod_cluster::metadata::TopicImage::metadata_log).
+    /// `topic` has the settings of
+    /// [`metadata_log`](synod_cluster::metadata::TopicImage::metadata_log).
     pub fn new(node: NodeId, topic: TopicConfig, broker: &Config) -> MetadataConfig {
         let topic = TopicConfig { delete: false, ..topic };
         // Its heartbeats measure contact.

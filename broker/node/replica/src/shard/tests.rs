@@ -14,7 +14,6 @@ mod hosted;
 mod idle;
 mod idle_replicated;
 
-use synod_cluster::config::GroupConfig;
 use synod_cluster::kafka_config::TopicConfig;
 use synod_cluster::metadata::{MetadataImage, MetadataRecord, TopicId};
 use synod_cluster::reply::Reply;
@@ -24,8 +23,6 @@ use crate::calls::tests::{Recorder, calls};
 use crate::partition::open::{Copies, OpenError, Opened, Past};
 use crate::partition::replica_config;
 use crate::partition::tests::KEY;
-use crate::testing::cluster::Cluster;
-use crate::testing::image;
 
 #[test]
 fn a_small_topic_uses_half_of_the_shards_and_a_large_one_all() {

@@ -38,8 +38,8 @@ impl Clock {
 }
 
 impl Shard {
-    /// Handles a tick of [`REPLICA_TICK`](synod_cluster::limits::REPLICA_TICK). `heard` returns whether a
-    /// broker has been in contact since a given monotonic time.
+    /// Handles a tick of [`REPLICA_TICK`](synod_cluster::limits::REPLICA_TICK). `heard` returns
+    /// whether a broker has been in contact since a given monotonic time.
     ///
     /// # Errors
     /// A log failed permanently, or the controller rejected this broker's registration.

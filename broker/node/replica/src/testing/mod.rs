@@ -2,6 +2,8 @@
 
 pub mod cluster;
 
+use std::collections::BTreeSet;
+
 use synod_cluster::metadata::{BrokerId, MetadataImage, MetadataRecord, TopicId};
 use synod_log::key::PartitionKey;
 

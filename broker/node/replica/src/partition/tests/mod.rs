@@ -15,9 +15,8 @@ use std::sync::{Arc, mpsc};
 use synod_cluster::config::Config;
 use synod_cluster::controller::request::ResignReason;
 use synod_cluster::kafka_config::{SharedConfig, TopicConfig};
-use synod_cluster::reply::Reply;
 use synod_log::batch::Batch;
-use synod_log::{JournalRecord, Log, LogConfig, MemoryStorage, Storage};
+use synod_log::{JournalRecord, Log, LogConfig, Storage};
 use synod_paxos::{Ballot, Durable, NodeId, ReplicaSet, RoundStart};
 use synod_wire::batch::ProducerStamp;
 
