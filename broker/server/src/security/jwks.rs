@@ -127,6 +127,7 @@ fn trusting(config: &OAuthConfig) -> Result<Arc<ClientConfig>, String> {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt;
     use rustls::ServerConfig;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
