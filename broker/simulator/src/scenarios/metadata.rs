@@ -124,8 +124,7 @@ fn controller_recovers_from_a_failed_write_or_sync_of_the_metadata_log() {
 fn replay_that_fails_in_a_power_loss_is_not_a_violation() {
     const KEY: PartitionKey = PartitionKey { topic: OFFSETS_ID, partition: 0 };
     run_scenario(&Options { groups: true, small_log_size: 200, ..Options::calm(3, 3) }, |world| {
-        world.settle();
-        assert!(world.invariants.decided.end(KEY) > 0, "the group log has records");
+        world.reach("the group log has records", |it| it.invariants.decided.end(KEY) >= 5);
         let old = world.leader(KEY).unwrap();
         world.end(old, false, None);
         world.reach("the coordinator has moved", |it| it.leader(KEY) != Some(old));

@@ -196,8 +196,11 @@ mod tests {
 
     #[test]
     fn operator_gives_up_no_disk_in_a_run_with_corruption() {
-        run_scenario(&Options { founder_count: 3, ..Options::calm(4, 3) }, |world| {
-            world.reach("a broker has joined", |it| it.controller.image().membership().is_some());
+        run_scenario(&Options::calm(4, 3), |world| {
+            world.ask(Ask::Operate(Operate::new(Operation::Vote(4, false), false)));
+            world.reach("the membership is recorded", |it| {
+                it.controller.image().membership().is_some()
+            });
             world.strike(Fault::EmptyDisk { broker: 0, lasts: SECOND });
             world.reach("the broker waits with an empty disk", |it| it.machines[0].entry.is_some());
             assert_eq!(world.repair(0), Some(Operation::Replace(1)));
