@@ -3,13 +3,14 @@
 //! The defaults of topic settings and the keys of listener security have no rows of their own:
 //! [`rule`] takes them from the tables that the broker already has for them.
 
+use Rule::{Guard, Ignored, IgnoredUnless, Limit, Node, NotNeeded, Same, Store, Time};
 use synod_node::kafka_config::config_key::{ConfigKey, Effect};
 use synod_node::kafka_config::group_config_table::group_broker_keys;
 use synod_node::kafka_config::topic_config_table::TOPIC_KEYS;
+use synod_node::limits::DECOMPRESSED_SIZE;
 
 use crate::config::error::edit_distance;
 use crate::config::settings::{self, GROUP_DEFAULTS, KAFKA_KEYS, TOPIC_DEFAULTS};
-use Rule::{Guard, Ignored, IgnoredUnless, Limit, Node, NotNeeded, Same, Store, Time};
 
 /// What to do with a key.
 #[derive(Clone, Copy)]
@@ -166,6 +167,13 @@ static ROWS: &[(&str, Rule)] = &[
         "max.connections.per.ip.overrides",
         Guard(str::is_empty, "a dynamic setting in Synod: use `synod cluster config set`"),
     ),
+    (
+        "max.decompressed.message.bytes",
+        Guard(
+            |it| it.parse().is_ok_and(|size: usize| size >= DECOMPRESSED_SIZE),
+            "Synod's limit for a decompressed batch cannot be lowered",
+        ),
+    ),
     // Differences that an operator should know of.
     (
         "max.connection.creation.rate cordoned.log.dirs log.cleaner.dedupe.buffer.size \
@@ -204,6 +212,14 @@ static ROWS: &[(&str, Rule)] = &[
     (
         "client.quota.callback.class quota.producer.default quota.consumer.default",
         IgnoredUnless("", "set quotas with `synod quota set`"),
+    ),
+    (
+        "errors.deadletterqueue.auto.create.topics.enable",
+        IgnoredUnless("false", "create dead-letter topics with `synod queue create`"),
+    ),
+    (
+        "sasl.oauthbearer.allow.unverified.*",
+        IgnoredUnless("false", "oauth.issuer and oauth.audience decide what is verified"),
     ),
     ("confluent.schema.registry.url", Ignored("Synod does not validate schemas")),
     ("create.topics", Ignored("create topics with `synod topic create` or `synod topic apply`")),
@@ -281,7 +297,7 @@ static ROWS: &[(&str, Rule)] = &[
     ("group.streams.*", NotNeeded("Synod does not have the streams group protocol")),
     (
         "remote.* rsm.config.* rlmm.config.* follower.fetch.last.tiered.offset.enable \
-         confluent.tier.*",
+         log.remote.* confluent.tier.*",
         NotNeeded("Synod has no tiered storage"),
     ),
     (

@@ -1,5 +1,7 @@
 //! DescribeConfigs, DescribeLogDirs, DescribeCluster and ListPartitionReassignments.
 
+use std::collections::BTreeSet;
+
 use kafka_protocol::messages::DescribeClusterRequest;
 use kafka_protocol::messages::describe_configs_request::{
     DescribeConfigsRequest, DescribeConfigsResource,
@@ -73,7 +75,15 @@ fn topic_configs(run: &mut Run) {
     run.note("describe topic configs, all names", names.clone());
     let names = names.unwrap_or_default();
     let names = names.trim_start_matches("ok [").trim_end_matches(']');
-    for key in names.split(", ").filter(|key| !key.is_empty()) {
+    // Only Kafka lists these.
+    let unlisted = [
+        "errors.deadletterqueue.group.enable",
+        "max.decompressed.message.bytes",
+        "remote.copy.lag.bytes",
+        "remote.copy.lag.ms",
+    ];
+    for key in BTreeSet::from_iter(names.split(", ").filter(|key| !key.is_empty()).chain(unlisted))
+    {
         let answer = describe(run, 4, TOPIC, &name, Some(&[key]), show_whole);
         run.note(&format!("describe topic config {key}"), answer);
     }

@@ -29,7 +29,7 @@ pub(super) fn run(trial: &mut Trial) {
     trial.row("group", 0..=1, &change, "alter-configs group offsets");
 }
 
-/// Kafka 4.3 has no dead-letter topics to compare with.
+/// This permission check is Synod's own, so it is not compared with the oracle.
 pub(super) fn check_dead_letter_topic_needs_write(trial: &mut Trial) {
     let set = |name, value: &'static str| {
         let mut change = alter(GROUP, &["dead"], name);
