@@ -7,6 +7,7 @@ import os
 import shutil
 import socket
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -14,6 +15,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any
+
+sys.path.append(str(Path(__file__).resolve().parent / "compare"))
+
+import serve
 
 
 class Cluster:
@@ -37,11 +42,13 @@ class Cluster:
         held.bind(("127.0.0.1", 0))
         return f"127.0.0.1:{held.getsockname()[1]}"
 
-    def spawn(self, line: str, log: str = "clients") -> subprocess.Popen[bytes]:
+    def spawn(
+        self, line: str, log: str = "clients", environment: dict[str, str] | None = None
+    ) -> subprocess.Popen[bytes]:
         with (self.directory / f"{log}.log").open("a") as errors:
             command = [self.synod, *line.split()]
             child = subprocess.Popen(
-                command, cwd=self.directory, stdout=subprocess.PIPE, stderr=errors
+                command, cwd=self.directory, env=environment, stdout=subprocess.PIPE, stderr=errors
             )
         self.stack.enter_context(child)
         self.stack.callback(child.kill)
@@ -50,7 +57,9 @@ class Cluster:
     def start(self, node: int) -> None:
         line = f"serve --node-id {node} --data-dir {node} --cluster {self.founders} {self.options}"
         addresses = f"--listen {self.kafka[node]} --http-listen 127.0.0.1:0"
-        self.running[node] = self.spawn(f"{line} {addresses}", str(node))
+        self.running[node] = self.spawn(
+            f"{line} {addresses}", str(node), serve.environment(self.synod)
+        )
 
     def wait_ready(self, node: int) -> None:
         output = self.running[node].stdout
@@ -136,7 +145,7 @@ def replace(cluster: Cluster) -> None:
         done()
         if load:
             print(f"{load}, after: {shown(cluster.run(line))}")
-        cluster.run("topic delete live --purge --yes")
+        cluster.run("topic delete live --yes")
 
 
 def roll(cluster: Cluster) -> None:

@@ -145,7 +145,7 @@ def copy_by_mirror_maker(old: Cli, new: Cli, records: int, name: str, work: Path
     finally:
         process.kill()
         process.wait()
-    new.run("topic delete bulk --purge --yes")
+    new.run("topic delete bulk --yes")
     return figures
 
 
@@ -164,7 +164,7 @@ def lag(old: Cli, new: Cli, megabytes_per_second: float) -> Figures:
         lags.append(time.monotonic() - began)
         time.sleep(0.2)
     delete(new)
-    old.run("topic delete live --purge --yes")
+    old.run("topic delete live --yes")
     written = result(load)["megabytes_per_second"]
     return {"MB/s": written, "median s": statistics.median(lags), "longest s": max(lags)}
 

@@ -8,6 +8,8 @@ import socket
 import subprocess
 import time
 
+import serve
+
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 TICKS = os.sysconf("SC_CLK_TCK")
@@ -128,7 +130,7 @@ class Synod(System):
         ports = free_ports(2 * brokers)
         kafka, peer = ports[:brokers], ports[brokers:]
         cluster = ",".join(f"{n + 1}@127.0.0.1:{port}" for n, port in enumerate(peer))
-        environment = {k: v for k, v in os.environ.items() if not k.startswith("SYNOD_")}
+        environment = serve.environment(binary)
         for n in range(brokers):
             command = [binary, "serve", "--data-dir", self.directory / f"data-{n + 1}"]
             command += ["--http-listen", "127.0.0.1:0"]
