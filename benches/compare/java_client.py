@@ -73,16 +73,15 @@ SYNOD_VARIANTS = {"without-wal": "nowal", "one-shard": "oneshard"}
 # The values of --kafka, and their variants in systems.py.
 KAFKA_VARIANTS = {"default": "", "synced": "synced"}
 
-# The values of --bare, and their options for `synod-ceiling sink`.
-BARE_LAYOUTS = {
-    "none": "",
-    "shared": "--store shared",
-    "partitions": "--store partitions",
-    "partitions-overlap": "--store partitions --overlap 4",
-    "wal": "--store wal",
-    "wal-overlap": "--store wal --overlap 4",
-    "wal-parity": "--store wal-parity",
-    "wal-leaders": "--store wal --leaders {brokers}",
+# The values of --bare. All but the first are values of `synod-ceiling sink --store`.
+BARE_LAYOUTS = ("none", "shared", "partitions", "wal")
+
+# Former values of --bare, and the layouts that run in their place.
+DEPRECATED_LAYOUTS = {
+    "partitions-overlap": "partitions",
+    "wal-overlap": "wal",
+    "wal-parity": "wal",
+    "wal-leaders": "wal",
 }
 
 # What the client has in flight to one partition.
@@ -259,9 +258,10 @@ def start_cluster(stack: ExitStack, kind: Any, *arguments: object) -> Cluster:
 def start_bare(stack: ExitStack, arguments: argparse.Namespace, layout: str, work: Path) -> Cluster:
     sink: Any = start_cluster(stack, systems.System, f"bare-{layout}", work)
     sink.brokers = arguments.brokers
-    if options := BARE_LAYOUTS[layout].format(brokers=sink.brokers).split():
-        options += ["--dir", sink.directory, "--replicas", str(sink.brokers)]
-    sink.spawn("sink", [arguments.ceiling, "sink", *options])
+    command = [arguments.ceiling, "sink"]
+    if layout != "none":
+        command += ["--store", layout, "--dir", sink.directory, "--replicas", str(sink.brokers)]
+    sink.spawn("sink", command)
     sink.wait_for("address", lambda: "\n" in sink.text("sink"))
     sink.bootstrap = sink.text("sink").split()[-1]
     return cast(Cluster, sink)
@@ -416,6 +416,13 @@ def named_binary(text: str) -> tuple[str, Path]:
     return name or Path(path).name, binary
 
 
+def bare_layout(text: str) -> str:
+    layout = DEPRECATED_LAYOUTS.get(text, text)
+    if layout != text:
+        progress(f"warning: --bare {text} is deprecated; using --bare {layout}")
+    return layout
+
+
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
@@ -442,6 +449,7 @@ def parse_arguments() -> argparse.Namespace:
         "--bare",
         action="append",
         default=[],
+        type=bare_layout,
         choices=BARE_LAYOUTS,
         help="measure a process that only writes and syncs in this layout; may be repeated",
     )
@@ -461,6 +469,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--json", action="store_true", help="print JSON, with the figures of every run")
     arguments = parser.parse_args()
     arguments.cases = list(dict.fromkeys(arguments.cases or CASES))
+    arguments.bare = list(dict.fromkeys(arguments.bare))
     if unknown := [name for name in arguments.cases if name not in CASES]:
         parser.error(f"unknown case {unknown[0]}; the cases are {', '.join(CASES)}")
     names = [name for name, _ in arguments.synod] + [f"kafka-{it}" for it in arguments.kafka]

@@ -1,6 +1,6 @@
 //! Tests that a producer can use the sink as a broker and receives the offsets of its records.
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, read_to_string};
 use std::process::{Child, Command, Stdio};
 
 use synod_client::producer::{Producer, ProducerConfig, ProducerRecord};
@@ -13,9 +13,13 @@ struct Sink {
 
 impl Sink {
     fn start(arguments: &[&str]) -> Sink {
+        Sink::start_with_stderr(arguments, Stdio::inherit())
+    }
+
+    fn start_with_stderr(arguments: &[&str], stderr: Stdio) -> Sink {
         let mut command = Command::new(env!("CARGO_BIN_EXE_synod-ceiling"));
         command.args(["sink", "--partitions", "3"]).args(arguments).stdout(Stdio::piped());
-        let mut process = command.spawn().expect("the binary can be started");
+        let mut process = command.stderr(stderr).spawn().expect("the binary can be started");
         let mut line = String::new();
         let output = process.stdout.take().expect("piped");
         BufReader::new(output).read_line(&mut line).expect("a line");
@@ -45,20 +49,12 @@ async fn a_producer_takes_the_sink_for_a_broker() {
 
 #[tokio::test]
 async fn a_majority_of_replicas_has_a_record_in_its_file_before_the_response() {
-    let layouts = [("partitions", "2"), ("wal", "wal"), ("shared", "shared")];
-    for ((layout, file), overlap) in layouts.into_iter().flat_map(|it| [(it, "1"), (it, "4")]) {
+    let layouts =
+        [("partitions", "2"), ("wal", "wal"), ("wal-parity", "wal"), ("shared", "shared")];
+    for (layout, file) in layouts {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().to_str().expect("UTF-8");
-        let sink = Sink::start(&[
-            "--store",
-            layout,
-            "--replicas",
-            "3",
-            "--overlap",
-            overlap,
-            "--dir",
-            path,
-        ]);
+        let sink = Sink::start(&["--store", layout, "--replicas", "3", "--dir", path]);
         let cluster =
             Cluster::connect(ClientConfig::new([&*sink.address])).await.expect("connected");
         let producer = Producer::new(cluster, ProducerConfig::default()).expect("valid settings");
@@ -68,37 +64,22 @@ async fn a_majority_of_replicas_has_a_record_in_its_file_before_the_response() {
             let bytes = std::fs::read(format!("{path}/replica-{replica}/{file}"));
             bytes.unwrap_or_default().windows(6).take(200).any(|it| it == b"stored")
         };
-        assert!((0..3).filter(has_record).count() >= 2, "{layout}, overlap {overlap}");
+        assert!((0..3).filter(has_record).count() >= 2, "{layout}");
     }
 }
 
-#[tokio::test]
-async fn the_partitions_are_spread_over_the_leaders() {
-    let sink = Sink::start(&["--leaders", "2"]);
-    let cluster = Cluster::connect(ClientConfig::new([&*sink.address])).await.expect("connected");
-    let producer = Producer::new(cluster.clone(), ProducerConfig::default()).expect("valid");
-    for (partition, leader) in [(0, 1), (1, 2), (2, 1)] {
-        let record = ProducerRecord::new("any").partition(partition).value("not stored");
-        producer.send(record).await.expect("taken").await.expect("acknowledged");
-        assert_eq!(cluster.metadata().leader("any", partition), Some(leader));
-    }
-}
-
-#[tokio::test]
-async fn parity_takes_one_more_block_in_each_write_to_the_wal() {
-    for (layout, blocks) in [("wal", [0, 1]), ("wal-parity", [0, 2])] {
-        let dir = tempfile::tempdir().expect("a temporary directory");
-        let sink = Sink::start(&["--store", layout, "--dir", dir.path().to_str().expect("UTF-8")]);
-        let cluster =
-            Cluster::connect(ClientConfig::new([&*sink.address])).await.expect("connected");
-        let producer = Producer::new(cluster, ProducerConfig::default()).expect("valid settings");
-        for _ in blocks {
-            let record = ProducerRecord::new("any").partition(0).value("stored");
-            producer.send(record).await.expect("taken").await.expect("acknowledged");
-        }
-        let wal = std::fs::read(dir.path().join("replica-0/wal")).expect("it exists");
-        let has_record = |at: &usize| wal[at * 4096..][..200].windows(6).any(|it| it == b"stored");
-        assert_eq!((0..4).filter(has_record).collect::<Vec<_>>(), blocks, "{layout}");
+#[test]
+fn deprecated_flags_are_accepted_with_a_warning() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().to_str().expect("UTF-8");
+    let arguments = ["--store=wal-parity", "--leaders=3", "--overlap=4", "--dir", path];
+    let mut sink = Sink::start_with_stderr(&arguments, Stdio::piped());
+    assert!(sink.address.starts_with("127.0.0.1:"));
+    let stderr = sink.process.stderr.take().expect("piped");
+    drop(sink);
+    let warnings = read_to_string(stderr).expect("UTF-8");
+    for flag in ["--store wal-parity", "--leaders", "--overlap"] {
+        assert!(warnings.contains(&format!("{flag} is deprecated; using")), "{warnings}");
     }
 }
 

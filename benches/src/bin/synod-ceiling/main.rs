@@ -14,7 +14,6 @@ mod replica;
 mod sink;
 mod space;
 mod store;
-mod syncs;
 mod tls;
 mod wal;
 
@@ -79,6 +78,9 @@ enum Role {
     Tls {
         /// Directory created by `synod cert`
         certificates: PathBuf,
+        /// Duration of the measurement in seconds
+        #[arg(long, default_value_t = 3.0)]
+        seconds: f64,
     },
     /// Write the data of one connection to disk (used internally)
     #[command(hide = true)]
@@ -91,7 +93,8 @@ fn main() -> ExitCode {
         Some(Role::Replica(replica)) => replica::run(replica),
         Some(Role::Sink(sink)) => sink::run(sink),
         Some(Role::Backlog(backlog)) => backlog::run(backlog),
-        Some(Role::Tls { certificates }) => tls::run(certificates).map_err(io::Error::other),
+        Some(Role::Tls { certificates, seconds }) => duration(*seconds)
+            .and_then(|time| tls::run(certificates, time).map_err(io::Error::other)),
         None => measure(&args),
     };
     match result {
@@ -103,11 +106,15 @@ fn main() -> ExitCode {
     }
 }
 
-fn measure(args: &Args) -> io::Result<()> {
-    if !(0.01..=3600.0).contains(&args.seconds) {
+fn duration(seconds: f64) -> io::Result<Duration> {
+    if !(0.01..=3600.0).contains(&seconds) {
         return Err(io::Error::other("--seconds must be from 0.01 to 3600"));
     }
-    let time = Duration::from_secs_f64(args.seconds);
+    Ok(Duration::from_secs_f64(seconds))
+}
+
+fn measure(args: &Args) -> io::Result<()> {
+    let time = duration(args.seconds)?;
     let space = space::Space::make(args.dir.as_deref())?;
     let round = args.file.map(|size| size << 20);
     let mut ceiling = Ceiling {

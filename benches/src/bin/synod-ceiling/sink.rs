@@ -44,6 +44,8 @@ use synod_client::wire::{
 
 use crate::store::{Change, Layout, Store};
 
+const NODE_ID: i32 = 1;
+
 /// Largest request, as brokers have it by default.
 const MOST_SIZE: usize = 100 << 20;
 
@@ -73,20 +75,34 @@ pub(crate) struct SinkArgs {
     #[arg(long, value_name = "N", default_value_t = 1,
         value_parser = clap::value_parser!(u8).range(1..=7))]
     replicas: u8,
-    /// Number of broker ids that lead the partitions; a producer sends separate requests to each
-    #[arg(long, value_name = "N", default_value_t = 1,
-        value_parser = clap::value_parser!(i32).range(1..=7))]
-    leaders: i32,
-    /// Number of syncs of one file that --store may have in flight
-    #[arg(long, value_name = "N", default_value_t = 1,
-        value_parser = clap::value_parser!(u8).range(1..=16))]
-    overlap: u8,
+    /// Deprecated and ignored
+    #[arg(long, value_name = "N", hide = true)]
+    leaders: Option<u8>,
+    /// Deprecated and ignored
+    #[arg(long, value_name = "N", hide = true)]
+    overlap: Option<u8>,
+}
+
+impl SinkArgs {
+    fn warn_of_deprecated_flags(&self) {
+        let warn = |text| {
+            let _ = writeln!(io::stderr(), "synod-ceiling: warning: {text}");
+        };
+        if self.store == Some(Layout::WalParity) {
+            warn("--store wal-parity is deprecated; using --store wal");
+        }
+        if self.leaders.is_some() {
+            warn("--leaders is deprecated; using one leader for all partitions");
+        }
+        if self.overlap.is_some() {
+            warn("--overlap is deprecated; using one sync of a file at a time");
+        }
+    }
 }
 
 /// What all connections share.
 struct Sink {
     address: SocketAddr,
-    leaders: i32,
     partitions: AtomicI32,
     /// Next offset of each partition.
     ends: Mutex<HashMap<(Str, i32), i64>>,
@@ -95,15 +111,14 @@ struct Sink {
 
 /// Serves until the process is ended.
 pub(crate) fn run(args: &SinkArgs) -> io::Result<()> {
-    let start = |(layout, dir): (_, &PathBuf)| {
-        Store::start(layout, dir, args.replicas.into(), args.overlap)
-    };
+    args.warn_of_deprecated_flags();
+    let start = |(layout, dir): (_, &PathBuf)| Store::start(layout, dir, args.replicas.into());
     let store = args.store.zip(args.dir.as_ref()).map(start).transpose()?;
     let listener = TcpListener::bind(args.listen)?;
     let address = listener.local_addr()?;
     writeln!(io::stdout(), "listening on {address}")?;
-    let (leaders, partitions) = (args.leaders, args.partitions.into());
-    let sink = Arc::new(Sink { address, leaders, partitions, ends: Mutex::default(), store });
+    let partitions = args.partitions.into();
+    let sink = Arc::new(Sink { address, partitions, ends: Mutex::default(), store });
     for socket in listener.incoming() {
         let (socket, sink) = (Arc::new(socket?), sink.clone());
         thread::spawn(move || {
@@ -263,13 +278,12 @@ impl Sink {
     }
 
     fn metadata(&self, request: MetadataRequest) -> MetadataResponse {
-        let leader = |partition_index: i32| 1 + partition_index % self.leaders;
         let partition = |partition_index| MetadataResponsePartition {
             partition_index,
-            leader_id: leader(partition_index),
+            leader_id: NODE_ID,
             leader_epoch: 1,
-            replica_nodes: vec![leader(partition_index)],
-            isr_nodes: vec![leader(partition_index)],
+            replica_nodes: vec![NODE_ID],
+            isr_nodes: vec![NODE_ID],
             ..Default::default()
         };
         let topics =
@@ -278,16 +292,16 @@ impl Sink {
                 partitions: (0..self.partitions.load(Relaxed)).map(partition).collect(),
                 ..Default::default()
             });
-        let broker = |node_id| MetadataResponseBroker {
-            node_id,
+        let broker = MetadataResponseBroker {
+            node_id: NODE_ID,
             host: self.address.ip().to_string().into(),
             port: self.address.port().into(),
             rack: None,
         };
         MetadataResponse {
-            brokers: (1..=self.leaders).map(broker).collect(),
+            brokers: vec![broker],
             cluster_id: Some("sink".into()),
-            controller_id: 1,
+            controller_id: NODE_ID,
             topics: topics.collect(),
             ..Default::default()
         }

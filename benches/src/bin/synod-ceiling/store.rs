@@ -17,7 +17,6 @@ use clap::ValueEnum;
 
 use crate::link;
 use crate::majority::Majority;
-use crate::syncs::Syncs;
 use crate::wal::Wal;
 
 /// Bytes after which a partition's file is synced behind the WAL.
@@ -30,6 +29,9 @@ static ZEROS: [u8; MAX_PADDING_UNIT as usize] = [0; _];
 /// Requests by which the leader's replica may fall behind.
 const QUEUE_LENGTH: usize = 64;
 
+/// Most threads that sync the files of one commit.
+const SYNC_THREADS: usize = 8;
+
 /// Which files the batches go to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Layout {
@@ -37,7 +39,8 @@ pub(crate) enum Layout {
     Partitions,
     /// A WAL that is synced before the response, and a file for each partition that is synced later
     Wal,
-    /// The same, with one more block in each write to the WAL: the least that can repair a block
+    /// Deprecated: the same as `wal`
+    #[value(hide = true)]
     WalParity,
     /// One growing file for all partitions, and nothing else
     Shared,
@@ -86,12 +89,7 @@ struct Partition {
 }
 
 impl Store {
-    pub(crate) fn start(
-        layout: Layout,
-        dir: &Path,
-        count: usize,
-        overlap: u8,
-    ) -> io::Result<Store> {
+    pub(crate) fn start(layout: Layout, dir: &Path, count: usize) -> io::Result<Store> {
         let majority = Majority::new(count);
         let responses = Responses { waiting: VecDeque::new(), sent_count: 0, majority };
         let responses = Arc::new(Mutex::new(responses));
@@ -99,9 +97,10 @@ impl Store {
         let mut followers = Vec::new();
         for index in 1..count {
             let (mut replica, (leader, follower)) = (create(index)?, link::connect()?);
-            let reports = follower.try_clone()?;
-            let syncs = Syncs::start(overlap, move |it| (&reports).write_all(&it.to_be_bytes()));
-            spawn(move || link::receive(&follower, |group| replica.apply(group, &syncs)));
+            spawn(move || {
+                let report = |count: u64| (&follower).write_all(&count.to_be_bytes());
+                link::receive(&follower, |group| replica.apply(group, report))
+            });
             followers.push(leader.try_clone()?);
             let (responses, mut synced_count) = (responses.clone(), [0; 8]);
             spawn(move || {
@@ -113,11 +112,7 @@ impl Store {
         }
         let (replica, (sender, changes)) = (create(0)?, mpsc::sync_channel(QUEUE_LENGTH));
         let own = responses.clone();
-        let syncs = Syncs::start(overlap, move |count| {
-            lock(&own).handle_synced(0, count);
-            Ok(())
-        });
-        spawn(move || replica.lead(&changes, &syncs));
+        spawn(move || replica.lead(&changes, &own));
         Ok(Store { replicas: Mutex::new((sender, followers)), responses })
     }
 
@@ -150,8 +145,7 @@ impl Replica {
         let shared = Arc::new(File::create(dir.join("shared"))?);
         let wal = match layout {
             Layout::Partitions | Layout::Shared => None,
-            Layout::Wal => Some(Wal::create(&dir.join("wal"), false)?),
-            Layout::WalParity => Some(Wal::create(&dir.join("wal"), true)?),
+            Layout::Wal | Layout::WalParity => Some(Wal::create(&dir.join("wal"))?),
         };
         let (background, files) = mpsc::sync_channel::<Arc<File>>(QUEUE_LENGTH);
         spawn(move || files.iter().try_for_each(|file| file.sync_data()));
@@ -166,19 +160,22 @@ impl Replica {
         })
     }
 
-    fn lead(mut self, changes: &Receiver<Change>, syncs: &Syncs) -> io::Result<()> {
+    fn lead(mut self, changes: &Receiver<Change>, responses: &Mutex<Responses>) -> io::Result<()> {
         while let Ok(first) = changes.recv() {
             let group: Vec<_> = [first].into_iter().chain(changes.try_iter()).collect();
-            self.apply(&group, syncs)?;
+            self.apply(&group, |count| {
+                lock(responses).handle_synced(0, count);
+                Ok(())
+            })?;
         }
         Ok(())
     }
 
-    /// Commits changes together.
+    /// Commits changes together, and reports the number of durable changes.
     fn apply<B: Deref<Target = [u8]>>(
         &mut self,
         group: &[Change<B>],
-        syncs: &Syncs,
+        report: impl FnOnce(u64) -> io::Result<()>,
     ) -> io::Result<()> {
         let mut batches = Vec::new();
         for change in group {
@@ -188,7 +185,8 @@ impl Replica {
             }
         }
         self.change_count += group.len() as u64;
-        syncs.commit(self.change_count, self.write(&batches)?)?;
+        sync_all(&self.write(&batches)?)?;
+        report(self.change_count)?;
         if self.wal.is_some() {
             self.write_to_partitions(&batches)?;
         }
@@ -263,6 +261,18 @@ impl Partition {
     }
 }
 
+fn sync_all(files: &[Arc<File>]) -> io::Result<()> {
+    let sync = |files: &[Arc<File>]| files.iter().try_for_each(|file| file.sync_data());
+    thread::scope(|scope| {
+        let mut chunks = files.chunks(files.len().div_ceil(SYNC_THREADS).max(1));
+        let own = chunks.next().unwrap_or_default();
+        let others: Vec<_> = chunks.map(|chunk| scope.spawn(move || sync(chunk))).collect();
+        sync(own)?;
+        let mut results = others.into_iter().map(|other| other.join());
+        results.try_for_each(|it| it.map_err(|_| io::Error::other("a sync panicked"))?)
+    })
+}
+
 /// Writes with as few calls as possible.
 pub(crate) fn write_all<'a>(
     mut to: impl Write,
@@ -278,7 +288,7 @@ pub(crate) fn write_all<'a>(
 }
 
 /// Starts a thread whose failure ends the process.
-pub(crate) fn spawn(work: impl FnOnce() -> io::Result<()> + Send + 'static) {
+fn spawn(work: impl FnOnce() -> io::Result<()> + Send + 'static) {
     thread::spawn(move || {
         if let Err(error) = work() {
             let _ = writeln!(io::stderr(), "synod-ceiling: cannot store the batches: {error}");
@@ -287,6 +297,6 @@ pub(crate) fn spawn(work: impl FnOnce() -> io::Result<()> + Send + 'static) {
     });
 }
 
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -13,9 +13,7 @@ use synod_client::security::{pem, provider};
 /// Bytes of one system call, as in the broker.
 const PIECE_SIZE: usize = 256 << 10;
 
-const TIME: Duration = Duration::from_secs(3);
-
-pub(crate) fn run(certificates: &Path) -> Result<(), Box<dyn Error + Send + Sync>> {
+pub(crate) fn run(certificates: &Path, time: Duration) -> Result<(), Box<dyn Error + Send + Sync>> {
     let file = |name| fs::read(certificates.join(name)).map_err(|error| format!("{name}: {error}"));
     let server = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()?
@@ -32,7 +30,7 @@ pub(crate) fn run(certificates: &Path) -> Result<(), Box<dyn Error + Send + Sync
     let mut client = ClientConnection::new(client.into(), "localhost".try_into()?)?;
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let mut socket = TcpStream::connect(listener.local_addr()?)?;
-    let sending = thread::spawn(move || send(server, listener.accept()?.0));
+    let sending = thread::spawn(move || send(server, listener.accept()?.0, time));
     client.complete_io(&mut socket)?;
     let (mut socket, mut piece) =
         (BufReader::with_capacity(PIECE_SIZE, socket), vec![0; PIECE_SIZE]);
@@ -47,11 +45,11 @@ pub(crate) fn run(certificates: &Path) -> Result<(), Box<dyn Error + Send + Sync
     Ok(writeln!(io::stdout(), "one loopback stream through rustls: {rate:.0} MB/s")?)
 }
 
-fn send(mut tls: ServerConnection, mut socket: TcpStream) -> io::Result<()> {
+fn send(mut tls: ServerConnection, mut socket: TcpStream, time: Duration) -> io::Result<()> {
     tls.set_buffer_limit(None);
     let (piece, began) = (vec![1; PIECE_SIZE], Instant::now());
     let mut stream = rustls::Stream::new(&mut tls, &mut socket);
-    while began.elapsed() < TIME {
+    while began.elapsed() < time {
         stream.write_all(&piece)?;
     }
     stream.flush()

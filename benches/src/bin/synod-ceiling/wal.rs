@@ -1,5 +1,4 @@
-//! A WAL that is overwritten in a loop, in the quickest way that is known here: with direct writes
-//! from huge pages.
+//! A WAL that is overwritten in a loop, with direct writes.
 
 use std::fs::File;
 use std::io;
@@ -7,7 +6,6 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::Arc;
 
-use memmap2::{Advice, MmapMut};
 use rustix::fs::OFlags;
 
 use crate::space::Written;
@@ -17,28 +15,21 @@ const SIZE: usize = 32 << 20;
 /// Each write is padded to a multiple of this, so that no block is written twice.
 const BLOCK_SIZE: usize = 4096;
 
-const HUGE_PAGE_SIZE: usize = 2 << 20;
-
 pub(crate) struct Wal {
     file: Arc<File>,
     position: usize,
-    /// Bytes behind each write. They stand in for parity, which is not computed.
-    parity_size: usize,
-    /// Only its first pages are ever touched.
-    memory: MmapMut,
+    /// Has a spare block, because a direct write must start at an aligned address.
+    memory: Vec<u8>,
 }
 
 impl Wal {
-    pub(crate) fn create(path: &Path, has_parity: bool) -> io::Result<Wal> {
+    pub(crate) fn create(path: &Path) -> io::Result<Wal> {
         Written::round(path, SIZE as u64)?;
         let open = |flags: OFlags| {
             File::options().write(true).custom_flags(flags.bits().cast_signed()).open(path)
         };
         let file = Arc::new(open(OFlags::DIRECT).or_else(|_| open(OFlags::empty()))?);
-        let memory = MmapMut::map_anon(HUGE_PAGE_SIZE + SIZE)?;
-        // Without huge pages it is only slower.
-        let _ = memory.advise(Advice::HugePage);
-        Ok(Wal { file, position: 0, parity_size: if has_parity { BLOCK_SIZE } else { 0 }, memory })
+        Ok(Wal { file, position: 0, memory: vec![0; BLOCK_SIZE + SIZE] })
     }
 
     /// Returns the file that has to be synced.
@@ -46,7 +37,7 @@ impl Wal {
         &mut self,
         batches: impl Iterator<Item = &'a [u8]>,
     ) -> io::Result<Arc<File>> {
-        let start = self.memory.as_ptr().addr().wrapping_neg() % HUGE_PAGE_SIZE;
+        let start = self.memory.as_ptr().addr().wrapping_neg() % BLOCK_SIZE;
         let mut size = 0;
         for piece in batches.flat_map(|batch| batch.chunks(SIZE)) {
             if size + piece.len() > SIZE {
@@ -60,7 +51,7 @@ impl Wal {
     }
 
     fn write(&mut self, start: usize, size: usize) -> io::Result<()> {
-        let size = (size + self.parity_size).next_multiple_of(BLOCK_SIZE).min(SIZE);
+        let size = size.next_multiple_of(BLOCK_SIZE);
         let position = if self.position + size > SIZE { 0 } else { self.position };
         self.position = position + size;
         self.file.write_all_at(&self.memory[start..start + size], position as u64)
