@@ -7,15 +7,18 @@ stay up and take short turns, because the machine's speed changes within seconds
 """
 
 import argparse
-import math
 import signal
+import sys
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
-from statistics import geometric_mean, stdev
+from statistics import geometric_mean
 
+sys.path.append(str(Path(__file__).resolve().parent / "compare"))
+
+import ratios
 from growth import Cluster, cluster_of
 
 Figures = dict[str, float]
@@ -79,9 +82,8 @@ def compare(steps: Steps, builds: list[Path], count: int, directory: Path) -> No
     runs = [measure(steps, builds[::order], builds[0], directory)[::order] for order in orders]
     for name in runs[0][0]:
         old, new = (geometric_mean(run[side][name] for run in runs) for side in (0, 1))
-        spread = stdev(math.log(run[1][name] / run[0][name]) for run in runs)
-        error = 2 * new / old * spread / math.sqrt(count)
-        print(f"{name:26} {old:7.0f} {new:7.0f} {new / old:6.3f} ± {error:.3f}", flush=True)
+        ratio = ratios.summarize([run[1][name] / run[0][name] for run in runs])
+        print(f"{name:26} {old:7.0f} {new:7.0f} {ratios.text(ratio):>14}", flush=True)
 
 
 def main() -> None:

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """Compare builds of Synod and Apache Kafka in turn, under Kafka's Java client at default settings.
 
-Prints medians. Needs a JDK 17, Maven (for Kafka's jars, which are kept in SYNOD_ORACLE_DIR), and a
-C compiler for --sync-delay-us.
+Prints medians, and each system's ratios to the first Kafka, or else to the first system. Needs a
+JDK 17, Maven (for Kafka's jars, which are kept in SYNOD_ORACLE_DIR), and a C compiler for
+--sync-delay-us.
 """
 
 import argparse
@@ -28,6 +29,7 @@ from typing import Any, Protocol, cast
 from unittest import mock
 
 import machine
+import ratios
 
 # An import statement would make `mypy --strict` check this untyped module. `Cluster` has the types.
 systems = importlib.import_module("systems")
@@ -112,6 +114,12 @@ COLUMNS = {
     "end_to_end_p99_ms": "e2e p99 ms",
     "cpu_us_per_record": "CPU µs/record",
     "device_bytes_per_byte": "device B/B",
+}
+
+RATIO_COLUMNS = {
+    "megabytes_per_second": "MB/s ratio",
+    "cpu_us_per_record": "CPU ratio",
+    "ack_p99_ms": "ack p99 ratio",
 }
 
 
@@ -385,6 +393,16 @@ def medians(runs: list[Figures]) -> Figures:
     return {key: statistics.median(values) if values else None for key, values in columns.items()}
 
 
+def ratios_to(reference: list[Figures], runs: list[Figures]) -> dict[str, ratios.Ratio | None]:
+    """A figure has no ratio if it is missing or zero in any round."""
+    result = {}
+    for key in RATIO_COLUMNS:
+        pairs = [(run[key], base[key]) for run, base in zip(runs, reference, strict=True)]
+        rounds = [value / base for value, base in pairs if value and base]
+        result[key] = ratios.summarize(rounds) if len(rounds) == len(pairs) else None
+    return result
+
+
 def number(value: float | None) -> str:
     if value is None:
         return "-"
@@ -392,12 +410,15 @@ def number(value: float | None) -> str:
 
 
 def print_table(results: list[dict[str, Any]]) -> None:
-    rows = [["case", "system", *COLUMNS.values(), "MB/s of each run"]]
+    rows = [["case", "system", *COLUMNS.values(), *RATIO_COLUMNS.values(), "MB/s of each run"]]
     for result in results:
         figures = [number(result["median"][key]) for key in COLUMNS]
+        figures += [ratios.text(result["ratio"][key]) for key in RATIO_COLUMNS]
         rates = " ".join(number(run["megabytes_per_second"]) for run in result["runs"])
         rows.append([result["case"], result["system"], *figures, rates])
     print_rows(rows)
+    if results:
+        print(f"Ratios to {results[0]['reference']}: geometric mean ± twice its standard error.")
 
 
 def print_rows(rows: list[list[str]]) -> None:
@@ -505,6 +526,7 @@ def compare(arguments: argparse.Namespace) -> dict[str, Any]:
         started = start_systems(stack, arguments, jars, work, environment)
         warm_up = warm_brokers(client, started, arguments.warm)
         stack.enter_context(machine.resident_free_memory(RESIDENT_FREE_SIZE))
+        reference = next((it for it in started if it.is_kafka), started[0]).name
         results, is_client_warm = [], {}
         for name in arguments.cases:
             # A bare process serves no consumers.
@@ -515,9 +537,17 @@ def compare(arguments: argparse.Namespace) -> dict[str, Any]:
             }
             if arguments.bare and name == "bulk-1":
                 loads["bare-window"] = partial(measure_window, arguments, work, environment)
-            for system, figures in measure(name, loads, arguments.runs).items():
+            runs = measure(name, loads, arguments.runs)
+            for system, figures in runs.items():
                 results.append(
-                    {"case": name, "system": system, "median": medians(figures), "runs": figures}
+                    {
+                        "case": name,
+                        "system": system,
+                        "median": medians(figures),
+                        "reference": reference,
+                        "ratio": ratios_to(runs[reference], figures),
+                        "runs": figures,
+                    }
                 )
     return {
         "brokers": arguments.brokers,
