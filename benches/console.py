@@ -19,6 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from http.client import HTTPConnection, HTTPResponse
 from pathlib import Path
+from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 from growth import Cluster, cluster_of
@@ -77,11 +78,11 @@ def console_cpu_ms(cluster: Cluster) -> float | None:
     return sum(times) if times else None
 
 
-def idle_cpu_ms(cluster: Cluster) -> float:
-    """CPU time of the console in ten seconds, some time after its last request."""
-    time.sleep(IDLE_SECONDS)
+def idle_cpu_ms(cluster: Cluster, after: float, seconds: float) -> float:
+    """CPU time of the console in `seconds`, starting `after` seconds after its last request."""
+    time.sleep(after)
     before = console_cpu_ms(cluster) or 0
-    time.sleep(10)
+    time.sleep(seconds)
     return round((console_cpu_ms(cluster) or 0) - before, 3)
 
 
@@ -106,7 +107,7 @@ def search(cluster: Cluster, console: Console, records: int) -> dict[str, float]
     return figures | ratios
 
 
-def tail_ms(cluster: Cluster, console: Console) -> dict[str, float]:
+def tail_ms(cluster: Cluster, console: Console, records: int) -> dict[str, float]:
     """From before a produce request until the record is in the page's stream."""
     cluster.run("topic create live -p 3")
     times = []
@@ -117,7 +118,7 @@ def tail_ms(cluster: Cluster, console: Console) -> dict[str, float]:
                 raise SystemExit("the tail has ended")
 
         wait_for(b"Waiting")
-        for index in range(100):
+        for index in range(records):
             value = f"record-{index}-".encode()
             began = time.monotonic()
             console.open("/api/v1/topics/live/records", value).read()
@@ -190,9 +191,9 @@ def pages_ms(console: Console) -> dict[str, dict[str, float]]:
     return dict(sorted(figures.items(), key=lambda item: -item[1]["p50"]))
 
 
-def measure(cluster: Cluster, arguments: argparse.Namespace) -> dict[str, object]:
+def measure(cluster: Cluster, arguments: argparse.Namespace) -> dict[str, Any]:
     console = Console(cluster)
-    figures: dict[str, object] = {"has_thread_before_use": console_cpu_ms(cluster) is not None}
+    figures: dict[str, Any] = {"has_thread_before_use": console_cpu_ms(cluster) is not None}
     if arguments.baseline:
         growth = arguments.synod.stat().st_size - arguments.baseline.stat().st_size
         figures["binary_growth_mib"] = round(growth / 2**20, 2)
@@ -201,7 +202,7 @@ def measure(cluster: Cluster, arguments: argparse.Namespace) -> dict[str, object
         figures["search"] = search(cluster, console, arguments.records)
     if "tail" in arguments.parts:
         progress("tailing")
-        figures["tail_ms"] = tail_ms(cluster, console)
+        figures["tail_ms"] = tail_ms(cluster, console, arguments.tail_records)
     if "pages" in arguments.parts:
         progress("creating partitions and groups")
         fill(cluster, console, arguments)
@@ -210,7 +211,8 @@ def measure(cluster: Cluster, arguments: argparse.Namespace) -> dict[str, object
     if "idle" in arguments.parts:
         progress("waiting for the console to be idle")
         console.time("/console/")
-        figures["idle_cpu_ms_in_10_s"] = idle_cpu_ms(cluster)
+        after, seconds = arguments.idle_after, arguments.idle_seconds
+        figures[f"idle_cpu_ms_in_{seconds:g}_s"] = idle_cpu_ms(cluster, after, seconds)
     return figures
 
 
@@ -226,12 +228,18 @@ def main() -> None:
     add("--topics", type=int, default=100, help="topics that share these partitions")
     add("--groups", type=int, default=10_000, help="consumer groups")
     add("--records", type=int, default=1_000_000, help="records of 1 KiB to search")
+    add("--tail-records", type=int, default=100, help="measure the tail with this many records")
+    add("--idle-after", type=float, default=IDLE_SECONDS, help="wait this many seconds until idle")
+    add("--idle-seconds", type=float, default=10, help="measure idle CPU time for this long")
     add("--dir", type=Path, default=tempfile.gettempdir(), help="parent of the data directories")
     arguments = parser.parse_args()
     if not 1 <= arguments.topics <= arguments.partitions:
         parser.error("--topics must be between 1 and --partitions")
     with cluster_of(arguments.brokers, arguments.synod, arguments.dir, OPTIONS) as cluster:
-        print(json.dumps(measure(cluster, arguments), indent=2))
+        figures = measure(cluster, arguments)
+    print(json.dumps(figures, indent=2))
+    if any(math.isinf(page["p50"]) for page in figures.get("pages_ms", {}).values()):
+        raise SystemExit("some pages failed to load")
 
 
 if __name__ == "__main__":

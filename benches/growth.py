@@ -3,6 +3,7 @@
 
 import argparse
 import json
+import math
 import os
 import shutil
 import socket
@@ -113,12 +114,19 @@ def disk_rate(directory: Path, size: int) -> float:
         return file.tell() / (time.monotonic() - began) / 1e6
 
 
-def replace(cluster: Cluster) -> None:
+def report_bad_timing(reason: str, scale: float) -> None:
+    """The load did not match the operation's duration, which is expected below the full size."""
+    if scale >= 1:
+        raise SystemExit(reason)
+    print(f"warning: {reason}", file=sys.stderr)
+
+
+def replace(cluster: Cluster, scale: float) -> None:
     cluster.run("topic create bulk -p 8")
-    size = cluster.run("bench produce --topic bulk -n 1500000")["bytes"]
+    size = cluster.run(f"bench produce --topic bulk -n {math.ceil(1_500_000 * scale)}")["bytes"]
     for load in ["", "bench latency --rate 10000", "bench produce"]:
         cluster.run("topic create live -p 3")
-        line = f"{load} --topic live --seconds 5"
+        line = f"{load} --topic live --seconds {5 * scale}"
         if load:
             print(f"{load}, before: {shown(cluster.run(line))}")
         cluster.running[3].kill()
@@ -137,7 +145,7 @@ def replace(cluster: Cluster) -> None:
         if load:
             print(f"{load}, meanwhile: {shown(cluster.run(line))}")
             if not cluster.run("cluster moves"):
-                raise SystemExit("the copy ended before the load did")
+                report_bad_timing("the copy ended before the load did", scale)
         else:
             while cluster.run("cluster info")["brokers"][2]["size"] < size:
                 time.sleep(0.1)
@@ -148,10 +156,10 @@ def replace(cluster: Cluster) -> None:
         cluster.run("topic delete live --yes")
 
 
-def roll(cluster: Cluster) -> None:
+def roll(cluster: Cluster, scale: float) -> None:
     cluster.run("topic create live -p 12")
-    load = cluster.begin("bench latency --rate 2000 --topic live --seconds 25")
-    time.sleep(3)
+    load = cluster.begin(f"bench latency --rate 2000 --topic live --seconds {25 * scale}")
+    time.sleep(3 * scale)
     began = time.monotonic()
     for node, broker in list(cluster.running.items()):
         broker.terminate()
@@ -160,14 +168,14 @@ def roll(cluster: Cluster) -> None:
         cluster.wait_ready(node)
         cluster.run("cluster health --wait")
     took = time.monotonic() - began
-    if took > 22:
-        raise SystemExit(f"three restarts took {took:.1f} s, and the load ended before")
+    if took > 22 * scale:
+        report_bad_timing(f"three restarts took {took:.1f} s, and the load ended before", scale)
     print(f"three restarts took {took:.1f} s: {shown(load())}")
 
 
-def drain(cluster: Cluster) -> None:
+def drain(cluster: Cluster, scale: float) -> None:
     for topic in range(10):
-        cluster.run(f"topic create many-{topic} -p 1000")
+        cluster.run(f"topic create many-{topic} -p {math.ceil(1000 * scale)}")
     cluster.run("cluster health --wait")
     began = time.monotonic()
     count = cluster.run("cluster drain 6 --dry-run")["move_count"]
@@ -197,10 +205,13 @@ def main() -> None:
     parser.add_argument("parts", nargs="+", choices=parts)
     parser.add_argument("--synod", type=Path, default="target/dist/synod")
     parser.add_argument("--dir", type=Path, default="target", help="where the data goes")
+    parser.add_argument("--scale", type=float, default=1, help="multiply sizes and durations")
     arguments = parser.parse_args()
+    if arguments.scale <= 0:
+        parser.error("--scale must be positive")
     for count, measure in (parts[name] for name in arguments.parts):
         with cluster_of(count, arguments.synod, arguments.dir) as cluster:
-            measure(cluster)
+            measure(cluster, arguments.scale)
 
 
 if __name__ == "__main__":

@@ -13,6 +13,7 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from statistics import geometric_mean
 
@@ -21,6 +22,9 @@ sys.path.append(str(Path(__file__).resolve().parent / "compare"))
 import ratios
 from growth import Cluster, cluster_of
 
+# On a busy machine, a short run can end before its producer has connected.
+ATTEMPTS = 10
+
 Figures = dict[str, float]
 
 # The other build has its turn after each step.
@@ -28,8 +32,11 @@ Steps = Callable[[Cluster], Iterator[Figures]]
 
 
 def latency(cluster: Cluster, name: str, pace: str) -> Figures:
-    report = cluster.run(f"bench latency --topic many {pace} --warmup 0.05 --seconds 0.2")
-    return {f"{name}: {it}, µs": report["latency_us"][it] for it in ("p50", "p99")}
+    for _ in range(ATTEMPTS):
+        report = cluster.run(f"bench latency --topic many {pace} --warmup 0.05 --seconds 0.2")
+        if report["records"]:
+            return {f"{name}: {it}, µs": report["latency_us"][it] for it in ("p50", "p99")}
+    raise SystemExit(f"{name}: no record was sent in {ATTEMPTS} attempts")
 
 
 def start_coordinators(cluster: Cluster) -> None:
@@ -40,24 +47,24 @@ def start_coordinators(cluster: Cluster) -> None:
         raise SystemExit((cluster.directory / "clients.log").read_text())
 
 
-def single_records(cluster: Cluster) -> Iterator[Figures]:
+def single_records(cluster: Cluster, turns: int) -> Iterator[Figures]:
     cluster.run("topic create many -p 6")
     time.sleep(0.3)
     latency(cluster, "warm-up", "--rate 2000")
     yield {}
-    for _ in range(8):
+    for _ in range(turns):
         yield latency(cluster, "2,000 records/s", "--rate 2000")
         yield latency(cluster, "one at a time", "--one-by-one")
     start_coordinators(cluster)
     yield {}
-    for _ in range(8):
+    for _ in range(turns):
         yield latency(cluster, "with coordinators", "--one-by-one")
 
 
-def bulk(cluster: Cluster) -> Iterator[Figures]:
+def bulk(cluster: Cluster, records: int) -> Iterator[Figures]:
     cluster.run("topic create one -p 1")
     for _ in range(4):
-        written = cluster.run("bench produce --topic one -n 100000")
+        written = cluster.run(f"bench produce --topic one -n {records}")
         yield {"produce, MB/s": written["megabytes_per_second"]}
     for _ in range(3):
         read = cluster.run("bench consume --topic one --as-is")
@@ -90,13 +97,18 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("builds", nargs=2, type=Path, help="the first one is the client of both")
     parser.add_argument("--runs", type=int, default=30, help="at least 2")
+    parser.add_argument("--turns", type=int, default=8, help="measure each latency this often")
+    parser.add_argument("--records", type=int, default=100_000, help="produce this many at a time")
     parser.add_argument("--dir", type=Path, default="/dev/shm", help="where the data goes")
     arguments = parser.parse_args()
     if arguments.runs < 2:
         parser.error("a standard error needs at least two runs")
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     # Latency comes first: the system may stay busy with the memory that a bulk run frees.
-    for steps in (single_records, bulk):
+    for steps in (
+        partial(single_records, turns=arguments.turns),
+        partial(bulk, records=arguments.records),
+    ):
         compare(steps, arguments.builds, arguments.runs, arguments.dir)
 
 

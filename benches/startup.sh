@@ -3,6 +3,7 @@
 #   start to ready on an empty directory, idle memory, size of the stripped binary, restart.
 #
 # Usage: benches/startup.sh [GIB] [PARTITIONS]     default: 10 GiB in 100 partitions
+# GIB    may be a fraction
 # SYNOD  the binary (default: target/dist/synod, built when absent)
 # DIR    where to put the data (default: a new directory under TMPDIR; removed at the end)
 set -euo pipefail
@@ -75,7 +76,7 @@ printf 'idle memory         %6.1f MiB resident; aim 30\n' \
 stop TERM
 
 # Fill: each partition gets the same file of 1,000-byte lines, so the fill needs little memory.
-share=$((gib * 1024 * 1024 * 1024 / partitions))
+share=$(awk -v gib="$gib" -v count="$partitions" 'BEGIN { printf "%.0f", gib * 2^30 / count }')
 lines=$((share / 1000))
 base64 -w 999 /dev/urandom 2>/dev/null | head -n "$lines" >"$work/lines" || true
 start "$work/full"
@@ -84,7 +85,7 @@ begin=$SECONDS
 for ((p = 0; p < partitions; p++)); do
     "$synod" produce fill -b "$kafka" --partition "$p" --file "$work/lines" >/dev/null
 done
-printf 'filled              %6d GiB in %d partitions, %d s\n' \
+printf 'filled              %6s GiB in %d partitions, %d s\n' \
     "$gib" "$partitions" "$((SECONDS - begin))"
 for run in 1 2 3; do
     # Something to recover: the kill comes while a producer writes.

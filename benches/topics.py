@@ -356,12 +356,12 @@ class Benchmark:
         self.cluster.running[last].wait(TIMEOUT_SECONDS)
         self.cluster.start(last)
         self.cluster.wait_ready(last)
-        time.sleep(RETURN_SECONDS)
+        time.sleep(self.arguments.after_restart)
 
     def kill_broker(self) -> None:
         self.progress("killing a broker")
         self.cluster.running.pop(self.arguments.brokers).kill()
-        time.sleep(DOWN_SECONDS)
+        time.sleep(self.arguments.after_kill)
         self.figures["down_cpu_percent"] = self.idle_cores() * 100
 
     def run(self) -> dict[str, float]:
@@ -425,6 +425,18 @@ def parse_arguments() -> argparse.Namespace:
     add("--batch", type=positive, default=1000, help="change this many topics at once (1000)")
     add("--seconds", type=float, default=5, help="measure idle CPU time for this long (5)")
     add("--settle", type=float, default=3, help="wait this many seconds before that (3)")
+    add(
+        "--after-restart",
+        type=float,
+        default=RETURN_SECONDS,
+        help="measure stalls for this many seconds after a broker's restart (%(default)s)",
+    )
+    add(
+        "--after-kill",
+        type=float,
+        default=DOWN_SECONDS,
+        help="wait this many seconds after killing a broker (%(default)s)",
+    )
     add("--set", action="append", default=[], metavar="KEY=VALUE", help="pass a broker setting")
     add("--dir", type=Path, default="target", help="put the data here (target)")
     add("--json", action="store_true", help="print JSON")

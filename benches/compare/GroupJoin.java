@@ -34,8 +34,6 @@ import org.apache.kafka.common.requests.RequestHeader;
  * heartbeats, each on its own connection. A partition with two owners fails the run.
  */
 final class GroupJoin {
-    private static final int MEMBERS = 1000;
-    private static final int PARTITIONS = 2 * MEMBERS + 2;
     private static final long HEARTBEAT_MS = 250;
     private static final short VERSION = 1;
     private static final RequestHeader HEADER =
@@ -48,16 +46,20 @@ final class GroupJoin {
     private final List<Member> members = new ArrayList<>();
     private final Map<Integer, Member> owners = new HashMap<>();
     private final Set<Integer> revoked = new HashSet<>();
+    private final int memberCount;
+    private final int partitionCount;
 
     GroupJoin(Map<String, String> options) {
+        memberCount = Integer.parseInt(options.get("members"));
+        partitionCount = 2 * memberCount + 2;
         name = options.get("queue") + "-join";
         admin = Admin.create(Map.of("bootstrap.servers", options.get("bootstrap")));
     }
 
     Map<String, Object> run() throws Exception {
-        JavaLoad.createTopic(admin, new NewTopic(name, PARTITIONS, (short) 1));
+        JavaLoad.createTopic(admin, new NewTopic(name, partitionCount, (short) 1));
         Node coordinator = findCoordinator();
-        while (members.size() < MEMBERS) {
+        while (members.size() < memberCount) {
             members.add(new Member(coordinator));
         }
         stabilize();
@@ -86,7 +88,7 @@ final class GroupJoin {
                 member.receive();
             }
             int epoch = members.get(0).epoch;
-            if (owners.size() == PARTITIONS
+            if (owners.size() == partitionCount
                     && members.stream().allMatch(it -> it.epoch == epoch && it.hasFairShare())) {
                 return;
             }
@@ -191,7 +193,7 @@ final class GroupJoin {
         }
 
         boolean hasFairShare() {
-            int surplus = partitions().size() - PARTITIONS / members.size();
+            int surplus = partitions().size() - partitionCount / members.size();
             return surplus == 0 || surplus == 1;
         }
     }

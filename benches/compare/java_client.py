@@ -99,7 +99,7 @@ WARM_RUN_SECONDS = 3.0
 WARM_JIT_CORES = 0.1
 
 # More than the page cache that one run takes.
-RESIDENT_FREE_SIZE = 4 << 30
+RESIDENT_FREE_GIB = 4
 
 SLOW_SYNC_LIBRARY = "slow_sync.so"
 
@@ -486,6 +486,13 @@ def parse_arguments() -> argparse.Namespace:
     add("--seconds", type=float, default=4, help="measure this long, after 1 s of ramp-up (4)")
     add("--warm", type=float, default=180, help="limit each warm-up to this many s (180)")
     add("--sync-delay-us", type=int, default=0, metavar="N", help="make each sync N µs slower")
+    add(
+        "--resident-gib",
+        type=int,
+        default=RESIDENT_FREE_GIB,
+        metavar="N",
+        help="keep N GiB of free memory resident (%(default)s)",
+    )
     add("--dir", type=Path, default=ROOT / "target", help="put the data here (target)")
     add("--json", action="store_true", help="print JSON, with the figures of every run")
     arguments = parser.parse_args()
@@ -525,7 +532,7 @@ def compare(arguments: argparse.Namespace) -> dict[str, Any]:
         environment = slow_sync_environment(arguments.sync_delay_us, work)
         started = start_systems(stack, arguments, jars, work, environment)
         warm_up = warm_brokers(client, started, arguments.warm)
-        stack.enter_context(machine.resident_free_memory(RESIDENT_FREE_SIZE))
+        stack.enter_context(machine.resident_free_memory(arguments.resident_gib << 30))
         reference = next((it for it in started if it.is_kafka), started[0]).name
         results, is_client_warm = [], {}
         for name in arguments.cases:

@@ -105,8 +105,9 @@ def copy_by_mirror(old: Cli, new: Cli, records: int) -> Figures:
 
 
 def mirror_maker_class_path() -> str:
-    jars, directory = kafka_jars(), ROOT / "target/compare/mirror-maker"
+    jars = kafka_jars()
     version = next(jars.glob("kafka-clients-*")).stem.rsplit("-", 1)[1]
+    directory = ROOT / f"target/compare/mirror-maker-{version}"
     for name in ["connect-mirror", "connect-mirror-client"]:
         if not (directory / f"{name}-{version}.jar").exists():
             goal = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy"
@@ -119,6 +120,7 @@ def mirror_maker_class_path() -> str:
 def copy_by_mirror_maker(old: Cli, new: Cli, records: int, name: str, work: Path) -> Figures:
     """Its memory is that of its own process. `name` selects settings, and names the source."""
     factors = ["config.storage", "offset.storage", "status.storage", "offset-syncs.topic"]
+    factors += ["heartbeats.topic", "checkpoints.topic"]
     settings = {
         "clusters": f"{name},new",
         f"{name}.bootstrap.servers": old.cluster.bootstrap,
@@ -149,13 +151,15 @@ def copy_by_mirror_maker(old: Cli, new: Cli, records: int, name: str, work: Path
     return figures
 
 
-def lag(old: Cli, new: Cli, megabytes_per_second: float) -> Figures:
+def lag(old: Cli, new: Cli, megabytes_per_second: float, seconds: float) -> Figures:
     """How long the mirror needs to get what the source has just reported."""
     old.run(f"topic create live -p {PARTITIONS}")
     create(old, new, "--topics live")
     new.run("mirror status old --wait")
     rate = int(megabytes_per_second * 1e6 / RECORD_SIZE)
-    load = old.begin(f"bench produce --topic live -s {RECORD_SIZE} --rate {rate} --seconds 10")
+    load = old.begin(
+        f"bench produce --topic live -s {RECORD_SIZE} --rate {rate} --seconds {seconds}"
+    )
     lags = []
     while load.poll() is None:
         count, began = old.count("live"), time.monotonic()
@@ -169,25 +173,25 @@ def lag(old: Cli, new: Cli, megabytes_per_second: float) -> Figures:
     return {"MB/s": written, "median s": statistics.median(lags), "longest s": max(lags)}
 
 
-def neighbours(old: Cli, new: Cli, rate: float) -> Figures:
+def neighbours(old: Cli, new: Cli, rate: float, seconds: float) -> Figures:
     """A producer's throughput, in turns with a throttled mirror paused and running."""
     create(old, new, f"--topics bulk --rate {int(rate * 1e6)}")
     alone, beside, copied = [], [], []
     for _ in range(7):
         new.run("mirror pause old")
-        alone.append(new.produce("own", "--seconds 3"))
+        alone.append(new.produce("own", f"--seconds {seconds}"))
         new.run("mirror resume old")
         count, began = new.count("bulk"), time.monotonic()
-        beside.append(new.produce("own", "--seconds 3"))
+        beside.append(new.produce("own", f"--seconds {seconds}"))
         copied.append((new.count("bulk") - count) * RECORD_SIZE / (time.monotonic() - began) / 1e6)
     delete(new)
     figures = {"alone MB/s": alone, "beside MB/s": beside, "mirror MB/s": copied}
     return {name: statistics.median(values) for name, values in figures.items()}
 
 
-def promotion(old: Cli, new: Cli) -> Figures:
-    old.run("topic create wide -p 1000")
-    old.produce("wide", "-n 50000 --batch-size 4096")
+def promotion(old: Cli, new: Cli, partitions: int) -> Figures:
+    old.run(f"topic create wide -p {partitions}")
+    old.produce("wide", f"-n {50 * partitions} --batch-size 4096")
     create(old, new, "--topics wide")
     new.run("mirror status old --wait")
     began = time.monotonic()
@@ -213,7 +217,7 @@ def copy(old: Cli, new: Cli, arguments: argparse.Namespace, work: Path) -> None:
         show(
             f"MirrorMaker 2, {name}", copy_by_mirror_maker(old, new, arguments.records, name, work)
         )
-    show("lag at half the rate", lag(old, new, rate / 2))
+    show("lag at half the rate", lag(old, new, rate / 2, 10 * arguments.scale))
 
 
 def compare(old: Cli, new: Cli, arguments: argparse.Namespace, work: Path) -> None:
@@ -222,9 +226,11 @@ def compare(old: Cli, new: Cli, arguments: argparse.Namespace, work: Path) -> No
     if "copy" in arguments.only:
         copy(old, new, arguments, work)
     if "throttle" in arguments.only:
-        show("a producer beside a throttled mirror", neighbours(old, new, arguments.throttle))
+        figures = neighbours(old, new, arguments.throttle, 3 * arguments.scale)
+        show("a producer beside a throttled mirror", figures)
     if "promotion" in arguments.only:
-        show("promotion of 1,000 partitions", promotion(old, new))
+        figures = promotion(old, new, arguments.partitions)
+        show(f"promotion of {arguments.partitions:,} partitions", figures)
 
 
 def main() -> None:
@@ -235,6 +241,8 @@ def main() -> None:
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--only", nargs="+", choices=CASES, default=CASES)
     parser.add_argument("--throttle", type=float, default=10, help="of the slow mirror, in MB/s")
+    parser.add_argument("--partitions", type=int, default=1000, help="promote this many partitions")
+    parser.add_argument("--scale", type=float, default=1, help="multiply each load's duration")
     parser.add_argument("--dir", type=Path, help="for the brokers' data; not a tmpfs")
     arguments = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)

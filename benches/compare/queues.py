@@ -58,6 +58,7 @@ class Queue:
     partitions: int
     workers: int
     seconds: float
+    members: int
 
     def call(self, command: str, **more: object) -> Figures:
         options = {
@@ -67,6 +68,7 @@ class Queue:
             "partitions": self.partitions,
             "workers": self.workers,
             "seconds": self.seconds,
+            "members": self.members,
         } | more
         words = [command, *(f"{key}={value}" for key, value in options.items())]
         figures: Figures = self.client.call(self.system, " ".join(words))
@@ -102,7 +104,7 @@ class Queue:
 def start(stack: ExitStack, arguments: argparse.Namespace, work: Path) -> list[Queue]:
     jars = java_client.kafka_jars()
     client = Client(stack, "QueueLoad", [jars, rabbitmq.client_jars()], work)
-    load = (arguments.partitions, arguments.workers, arguments.seconds)
+    load = (arguments.partitions, arguments.workers, arguments.seconds, arguments.members)
     queues = []
     for index, (name, binary) in enumerate(arguments.synod):
         progress(f"starting {name}")
@@ -202,6 +204,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--rabbitmq", action="store_true", help="measure RabbitMQ")
     add("--partitions", type=int, default=3, help="use this many partitions or quorum queues (3)")
     add("--workers", type=int, default=6, help="run this many workers (6)")
+    add("--members", type=int, default=1000, help="join a group of this many members (1000)")
     add("--runs", type=int, default=3, help="take medians of this many runs (3)")
     add("--seconds", type=float, default=3, help="send jobs this long in each run (3)")
     add("--warm", type=float, default=60, help="warm each Kafka for this many seconds (60)")
@@ -216,8 +219,8 @@ def parse_arguments() -> argparse.Namespace:
         parser.error("select at least one system with --synod, --kafka or --rabbitmq")
     if len(set(names)) < len(names):
         parser.error("two systems have the same name; name the builds with --synod NAME=BINARY")
-    if min(arguments.runs, arguments.seconds, arguments.partitions) <= 0:
-        parser.error("--runs, --seconds and --partitions must be positive")
+    if min(arguments.runs, arguments.seconds, arguments.partitions, arguments.members) <= 0:
+        parser.error("--runs, --seconds, --partitions and --members must be positive")
     if arguments.workers < arguments.partitions:
         parser.error("--workers must be at least --partitions")
     return arguments

@@ -21,11 +21,13 @@ import (
 )
 
 var (
-	ctx       = context.Background()
-	value     = strings.Repeat("v", 256)
-	leases    = flag.Int("leases", 100_000, "leases that expire at once")
-	leaseTime = flag.Duration("lease-time", 30*time.Second, "when they do; all are granted before")
-	megabytes = flag.Int("megabytes", 1000, "what the store holds at its start, in values of 4 kB")
+	ctx        = context.Background()
+	value      = strings.Repeat("v", 256)
+	putCount   = flag.Int("puts", 100_000, "puts of 1,000 clients; a single client sends a fiftieth")
+	watchCount = flag.Int("watches", 10_000, "watches that are open at once")
+	leases     = flag.Int("leases", 100_000, "leases that expire at once")
+	leaseTime  = flag.Duration("lease-time", 30*time.Second, "when they do; all are granted before")
+	megabytes  = flag.Int("megabytes", 1000, "what the store holds at its start, in values of 4 kB")
 )
 
 func main() {
@@ -55,12 +57,12 @@ func main() {
 func puts(c *cluster) {
 	for i, role := range []string{"the leader", "a follower"} {
 		client, times := c.client(c.leader()+i), []time.Duration{}
-		for n := range 2000 {
+		for n := range max(*putCount/50, 1) {
 			times = append(times, timed(func() { must(client.Put(ctx, fmt.Sprint(role, n), value)) }))
 		}
 		log.Printf("one client at %s: %s", role, spread(times))
 	}
-	times, before, own := make([]time.Duration, 100_000), c.processorTime(), processorTime(os.Getpid())
+	times, before, own := make([]time.Duration, *putCount), c.processorTime(), processorTime(os.Getpid())
 	took := inParallel(c, 1000, len(times), func(client *clientv3.Client, n int) {
 		times[n] = timed(func() { must(client.Put(ctx, fmt.Sprint("key", n), value)) })
 	})
@@ -97,7 +99,7 @@ func expiry(c *cluster) {
 
 // From a put until its watchers have it: with a key for each watch, and with one key for all.
 func watches(c *cluster) {
-	const count = 10_000
+	count := *watchCount
 	for _, keys := range []int{count, 1} {
 		key := func(n int) string { return fmt.Sprint(keys, "/", n%keys) }
 		var told sync.WaitGroup
