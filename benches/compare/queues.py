@@ -77,6 +77,9 @@ class Queue:
     def run(self, case: str) -> Figures:
         if case == "failover":
             return self.fail_over()
+        if case == "join":
+            # It reports no CPU time, and the failover may have killed a broker.
+            return self.call(case)
         if case == "backlog":
             self.call("fill")
         # Otherwise a system would pay for the dirty pages of the one before it.
