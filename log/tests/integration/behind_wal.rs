@@ -118,7 +118,7 @@ fn a_segment_behind_the_wal_grows_in_steps_that_follow_its_load() {
 }
 
 #[test]
-fn segment_syncs_grow_with_the_load_before_the_first_tick() {
+fn busy_segment_is_synced_after_about_each_mib() {
     let mut fixture = Fixture::new();
     fixture.wal = Wal::new(Arc::new(fixture.disk.clone()), Path::new("/carrier"), 0, 1, 32 << 20);
     let mut ends = Vec::new();
@@ -128,7 +128,7 @@ fn segment_syncs_grow_with_the_load_before_the_first_tick() {
         fixture.wal.handle_segments_synced(KEY);
     }
     let counts: Vec<_> = ends.windows(2).map(|pair| pair[1] - pair[0]).collect();
-    assert!(counts[0] == 4 && counts[counts.len() - 1] >= 6, "{counts:?}");
+    assert_eq!(counts, [15; 12], "batches between two syncs");
 }
 
 #[test]
