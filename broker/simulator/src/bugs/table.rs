@@ -100,7 +100,7 @@ table! {
     Scenario(partition_five_brokers) => Broker [
         ConnectivityIgnored,
     ]
-    Test("synod_node::partition::fence::tests") => Broker [
+    Test("synod_replica::partition::produce::fence::tests") => Broker [
         FenceOfOldRound, LockReadInOldRound,
     ]
 }
