@@ -187,7 +187,7 @@ pub(crate) fn java() -> String {
 /// Compiles the driver of the Java client. Returns a class path that has Apache Kafka's jars too.
 pub(crate) fn java_driver() -> String {
     let jars = java();
-    let sources = ["Driver.java", "Combined.java", "Probe.java", "Work.java"]
+    let sources = ["AppInfoParser.java", "Driver.java", "Combined.java", "Probe.java", "Work.java"]
         .map(|name| drivers().join("java").join(name));
     let texts =
         sources.each_ref().map(|file| fs::read_to_string(file).expect("a Java source file"));

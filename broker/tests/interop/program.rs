@@ -26,7 +26,7 @@ impl Program {
         fs::create_dir_all(directory).expect("a directory");
         let log = directory.join("log");
         let mut output = File::options().create(true).append(true).open(&log).expect("a log");
-        let mut command = java(&install::java());
+        let mut command = java(&install::java_driver());
         command.arg(format!("-Djava.io.tmpdir={}", directory.display())).args(args);
         command.stdin(Stdio::null()).stderr(output.try_clone().expect("the same log"));
         let child = command.stdout(Stdio::piped()).spawn();
