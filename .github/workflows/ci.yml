@@ -1,4 +1,5 @@
-# Calls .ci/run and the release command. The other steps only install what these two need.
+# Calls .ci/run, the release command, and each night .ci/long. The other steps only install what
+# these need.
 name: CI
 
 on:
@@ -7,6 +8,8 @@ on:
     tags: ["v*"]
   pull_request:
   workflow_dispatch:
+  schedule:
+    - cron: "17 2 * * *"
 
 permissions:
   contents: read
@@ -15,7 +18,7 @@ jobs:
   ci:
     # Later versions of Ubuntu forbid the user namespaces that bubblewrap needs.
     runs-on: ubuntu-22.04
-    timeout-minutes: 240
+    timeout-minutes: 300
     container:
       image: rust:1.95-bookworm
       # The tests create namespaces and mount loop devices.
@@ -43,7 +46,17 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - run: .ci/run
+      - uses: Swatinem/rust-cache@v2
+        if: github.ref_type != 'tag' && github.event_name != 'workflow_dispatch'
+      - if: github.event_name != 'schedule'
+        run: .ci/run
+      - if: github.event_name == 'schedule'
+        run: .ci/long
+      - if: always() && github.event_name != 'schedule'
+        uses: actions/upload-artifact@v4
+        with:
+          name: test-times
+          path: target/test-times.tsv
       - id: release
         if: github.ref_type == 'tag' || github.event_name == 'workflow_dispatch'
         run: deploy/release/release.py

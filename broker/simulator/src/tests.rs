@@ -41,7 +41,7 @@ fn holds(run: &Run) -> Outcome {
 
 /// Every other seed uses the WAL, as brokers do unless told otherwise.
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: only computes"]
 fn the_first_seeds_keep_every_invariant_and_come_back_to_life() {
     let stands_still = |seed: &u64| {
         let run = Run::small(*seed, Workload { wal: seed.is_multiple_of(2), ..Workload::MOVING });
@@ -53,7 +53,7 @@ fn the_first_seeds_keep_every_invariant_and_come_back_to_life() {
 
 /// Only the script errs, and it has no metadata log by which anything could move.
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: only computes"]
 fn safety_does_not_need_the_controller_to_be_right() {
     let runs =
         (0..).map(|seed| Run::small(seed, Workload { wal: seed % 2 == 0, ..Workload::SCRIPTED }));
@@ -62,13 +62,13 @@ fn safety_does_not_need_the_controller_to_be_right() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: only computes"]
 fn transactions_are_whole_whatever_fails() {
     sweep(|_| Workload { transacts: true, ..Workload::MOVING });
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: only computes"]
 fn third_party_producers_get_what_they_were_told_whatever_fails() {
     sweep(|seed| Workload {
         third_party: true,
@@ -79,19 +79,19 @@ fn third_party_producers_get_what_they_were_told_whatever_fails() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: only computes"]
 fn keys_watches_and_locks_hold_whatever_fails() {
     sweep(|_| Workload { kv: true, ..Workload::MOVING });
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: only computes"]
 fn compaction_keeps_the_last_values_whatever_fails() {
     sweep(|_| Workload { compacts: true, ..Workload::MOVING });
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: only computes"]
 fn share_groups_finish_every_record_once_and_in_order_under_faults() {
     sweep(|seed| Workload {
         queues: true,
@@ -103,13 +103,13 @@ fn share_groups_finish_every_record_once_and_in_order_under_faults() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: only computes"]
 fn mirrors_copy_their_sources_and_are_promoted_under_faults() {
     sweep(|seed| Workload { mirrors: true, wal: seed % 2 == 0, ..Workload::MOVING });
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: only computes"]
 fn scheduled_records_are_delivered_once_and_never_early_under_faults() {
     sweep(|seed| Workload { scheduled: true, wal: seed % 2 == 0, ..Workload::MOVING });
 }
@@ -145,7 +145,7 @@ fn with_failing_disks() -> impl Iterator<Item = Run> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: only computes"]
 fn a_restart_after_failed_syncs_on_all_brokers_loses_nothing() {
     let runs = with_failing_disks().take(WORKLOAD_SEED_COUNT as usize);
     all_hold(runs.map(|Run { seed, workload, .. }| {
@@ -154,7 +154,7 @@ fn a_restart_after_failed_syncs_on_all_brokers_loses_nothing() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long"]
 fn three_brokers_become_forty_and_heal() {
     crate::workloads::operator::grow(1, 40).unwrap_or_else(|violation| panic!("{violation}"));
 }
@@ -228,7 +228,7 @@ fn the_same_seed_is_the_same_run() {
 /// Every shape around every broker of three, lasting and flapping; each around one broker or
 /// another of five. The sweep's `--schedules` runs all of them, from many seeds.
 #[test]
-#[ignore = "slow"]
+#[ignore = "long"]
 fn a_connected_replica_leads_however_the_network_parts() {
     for (number, schedule) in Schedule::all().into_iter().enumerate() {
         if schedule.broker_count == 3 || number / 2 % 6 == 0 {
@@ -241,7 +241,7 @@ fn a_connected_replica_leads_however_the_network_parts() {
 /// Seven in a chain have no majority. When it is back, some are heard a moment later than others,
 /// and are not lost for that.
 #[test]
-#[ignore = "slow"]
+#[ignore = "long"]
 fn seven_that_flap_move_few_leaders() {
     let mut schedules = Schedule::all().into_iter();
     let chain = schedules
@@ -254,7 +254,7 @@ fn seven_that_flap_move_few_leaders() {
 
 /// The schedules can fail, too.
 #[test]
-#[ignore = "slow"]
+#[ignore = "long"]
 fn a_controller_that_ignores_who_reaches_whom_is_found() {
     let bug = Bug::by_name("connectivity-ignored");
     assert!(partition_five_brokers(bug).is_err());

@@ -259,13 +259,13 @@ const AROUND: [Harm; 8] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "long"]
 async fn a_leader_among_three_that_is_the_controller() {
     endure(3, true, &AROUND).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "long"]
 async fn a_leader_among_three_that_is_not_the_controller() {
     endure(3, false, &[&AROUND[..], &[Harm::NoController]].concat()).await;
 }
@@ -277,14 +277,14 @@ async fn a_leader_among_five_that_is_the_controller() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "long"]
 async fn a_leader_among_five_that_is_not_the_controller() {
     let all = [Harm::NoReplicas, Harm::NoController, Harm::Rim, Harm::Hub, Harm::FlappingRim];
     endure(5, false, &all).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "long"]
 async fn a_process_that_stands_still() {
     endure(3, false, &[Role::Leader, Role::Follower, Role::Controller].map(Harm::Paused)).await;
 }

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::ops::{Deref, DerefMut};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
@@ -22,7 +22,10 @@ use tokio::time::{Instant, sleep};
 
 use super::faults::{self, Fault};
 
-const BINARY: &str = env!("CARGO_BIN_EXE_synod");
+/// The broker to test: the development build, unless `SYNOD_CHAOS_BINARY` names another.
+fn broker_binary() -> PathBuf {
+    std::env::var_os("SYNOD_CHAOS_BINARY").map_or(env!("CARGO_BIN_EXE_synod").into(), PathBuf::from)
+}
 
 /// How long a cluster may take to start, heal or be read before the test fails. It catches one that
 /// never does; how long it took is printed.
@@ -79,7 +82,7 @@ impl TestCluster {
     /// As [`TestCluster::start_in`], without a WAL and with syncs that are 2 ms slower, so that
     /// they overlap. The files that make them slower go to `tools`.
     pub(crate) async fn start_slow(directory: &Path, tools: &Path, count: u32) -> TestCluster {
-        let script = faults::wrap(Path::new(BINARY), tools);
+        let script = faults::wrap(&broker_binary(), tools);
         let args = ["--set=storage.wal_size=0"];
         let mut cluster = TestCluster::prepare_binary(&script, directory, count, &args).await;
         cluster.start_all(WAIT_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
@@ -89,13 +92,11 @@ impl TestCluster {
         cluster
     }
 
-    /// As [`TestCluster::start_with`], for [`TestCluster::inject`]. `SYNOD_CHAOS_BINARY` selects
-    /// another build of the broker.
+    /// As [`TestCluster::start_with`], for [`TestCluster::inject`].
     pub(crate) async fn start_faulty(count: u32, args: &[&str]) -> TestCluster {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let path = directory.path().canonicalize().expect("an existing directory");
-        let binary = std::env::var_os("SYNOD_CHAOS_BINARY").unwrap_or_else(|| BINARY.into());
-        let script = faults::wrap(Path::new(&binary), &path);
+        let script = faults::wrap(&broker_binary(), &path);
         let mut cluster = TestCluster::prepare_binary(&script, &path, count, args).await;
         cluster.directory = Some(directory);
         cluster.start_all(WAIT_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
@@ -121,7 +122,7 @@ impl TestCluster {
 
     /// A cluster of which no broker runs yet.
     pub(crate) async fn prepare(directory: &Path, broker_count: u32, args: &[&str]) -> TestCluster {
-        TestCluster::prepare_binary(Path::new(BINARY), directory, broker_count, args).await
+        TestCluster::prepare_binary(&broker_binary(), directory, broker_count, args).await
     }
 
     async fn prepare_binary(

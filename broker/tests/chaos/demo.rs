@@ -20,7 +20,7 @@ fn is_in_use(path: &Path) -> bool {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
+#[ignore = "long"]
 async fn the_demo_shows_a_failover_and_leaves_nothing_behind() {
     let _machine = MACHINE.acquire().await.expect("it is never closed");
     let directory = tempfile::tempdir().expect("a temporary directory");

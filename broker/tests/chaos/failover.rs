@@ -137,7 +137,7 @@ async fn a_killed_leader_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "long"]
 async fn planned_moves_are_hardly_noticed() {
     let mut trial = Trial::start().await;
     let (mut stops, mut elections) = (Vec::new(), Vec::new());
@@ -184,7 +184,7 @@ async fn elect_preferred(admin: &Admin) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "long"]
 async fn a_killed_controller_stalls_nobody_else() {
     let mut trial = Trial::start().await;
     let (mut calms, mut incidents) = (Vec::new(), Vec::new());
@@ -213,7 +213,7 @@ async fn a_killed_controller_stalls_nobody_else() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "long"]
 async fn a_thousand_leaders_on_one_killed_broker_are_replaced() {
     let count = variable("SYNOD_CHAOS_PARTITIONS", 100) as i32;
     let mut trial = Trial::start().await;

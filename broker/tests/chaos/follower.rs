@@ -75,7 +75,7 @@ impl Harm {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "long"]
 async fn a_slow_or_cut_follower_slows_nobody() {
     let cluster = TestCluster::start(3).await;
     let admin = cluster.admin().await;

@@ -129,7 +129,7 @@ async fn follow(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "long"]
 async fn a_large_group_whose_members_come_go_and_die() {
     let seed = variable("SYNOD_TEST_SEED", 1);
     let duration = Duration::from_secs(variable("SYNOD_GROUP_SECONDS", 20));

@@ -53,7 +53,7 @@ async fn broker_whose_disk_alone_is_stalled_is_replaced_and_names_the_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow"]
+#[ignore = "long"]
 async fn stall_of_all_brokers_or_of_the_only_one_keeps_connections_and_liveness() {
     for nodes in [&[1][..], &[1, 2, 3]] {
         let cluster = TestCluster::start_faulty(nodes.len() as u32, &[]).await;

@@ -166,7 +166,7 @@ fn put(address: SocketAddr, path: &str, body: &Value) -> String {
 }
 
 #[test]
-#[ignore = "interop"]
+#[ignore = "long"]
 fn kafka_connect_copies_exactly_once_whoever_dies() {
     let mut pipeline = Pipeline::prepare();
     // Who comes after the first worker has to wait for what that left open.

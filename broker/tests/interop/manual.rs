@@ -93,7 +93,7 @@ fn a_failed_command_or_missing_output_is_reported_with_its_line() {
 }
 
 #[test]
-#[ignore = "interop: needs Python, Java, ip, and root or user namespaces"]
+#[ignore = "long: needs Python, Java, ip, and root or user namespaces"]
 fn a_stale_command_fails_its_dry_run() {
     for (command, expected) in [
         ("cargo test --test integration no_such_test", "no_such_test selects no test"),

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 #[test]
-#[ignore = "root: installs a package into an overlay, and runs containers"]
+#[ignore = "manual: needs root; a step of .ci/long"]
 fn the_release_artifacts_install_and_serve() {
     let output = tempfile::tempdir().expect("a temporary directory");
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");

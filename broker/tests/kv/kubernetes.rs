@@ -48,7 +48,7 @@ const SCRIPT: &str = r#"
     echo listed $(grep -o '"Opaque"' table | wc -l)   # listed 69"#;
 
 #[test]
-#[ignore = "interop: needs kube-apiserver and curl"]
+#[ignore = "long: needs kube-apiserver and curl"]
 fn kube_apiserver_restarts_with_more_than_64_mib_of_secrets() {
     let binary = install::kubernetes().join("kube-apiserver");
     let (broker, _) = start(&["--set=kv.watch_progress_interval=5s"]);

@@ -61,7 +61,7 @@ mod tests {
     use crate::workloads::flags::Workload;
 
     #[test]
-    #[ignore = "slow"]
+    #[ignore = "slow: only computes"]
     fn wrong_clock_deletes_fresh_records_only_if_it_is_believed() {
         for broker_count in [1, 3] {
             let runs = (0..).map(|seed| Run::small(seed, Workload::GOVERNED));

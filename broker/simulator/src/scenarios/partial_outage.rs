@@ -42,7 +42,7 @@ impl World {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: only computes"]
 fn clients_make_progress_while_one_broker_has_a_bad_disk_or_no_peers() {
     // Each broker in turn, so that one of them is the controller.
     for (broker, replica_count) in (0..BROKER_COUNT).flat_map(|it| [(it, 2), (it, 3)]) {

@@ -65,7 +65,7 @@ mod tests {
     use crate::workloads::flags::Workload;
 
     #[test]
-    #[ignore = "slow"]
+    #[ignore = "slow: only computes"]
     fn workloads_lose_nothing_when_their_topics_are_deleted_and_restored_under_faults() {
         let mut undeleted_count = 0;
         for seed in 0..9 {

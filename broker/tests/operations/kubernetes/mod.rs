@@ -21,13 +21,13 @@ fn on_kubernetes(script: &str) {
 }
 
 #[test]
-#[ignore = "interop: needs Kubernetes, Helm, Python, curl, ip, and root or user namespaces"]
+#[ignore = "manual: needs Kubernetes, Helm, Python, curl, ip, and root or user namespaces"]
 fn chart_scales_from_three_to_five_to_three_and_rolls_under_load() {
     on_kubernetes("scaling.sh");
 }
 
 #[test]
-#[ignore = "interop: needs Kubernetes, Helm, Python, curl, ip, and root or user namespaces"]
+#[ignore = "manual: needs Kubernetes, Helm, Python, curl, ip, and root or user namespaces"]
 fn chart_serves_external_clients_over_tls_and_rolls_under_load() {
     on_kubernetes("external.sh");
 }

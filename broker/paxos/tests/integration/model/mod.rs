@@ -479,7 +479,7 @@ fn check(bounds: Bounds) {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: only computes"]
 fn leader_and_candidate_are_safe_with_two_batches_and_a_crash() {
     check(Bounds {
         proposal_count: 2,
@@ -489,7 +489,7 @@ fn leader_and_candidate_are_safe_with_two_batches_and_a_crash() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: only computes"]
 fn two_candidates_from_empty_state_are_safe_with_two_batches() {
     check(Bounds {
         proposal_count: 2,
@@ -500,7 +500,7 @@ fn two_candidates_from_empty_state_are_safe_with_two_batches() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: only computes"]
 fn two_candidates_from_empty_state_are_safe_with_a_crash() {
     check(Bounds {
         must_reach: &[ADOPTED, COPIED, DECIDED_LATER, REFUSED, CRASHED],
@@ -509,7 +509,7 @@ fn two_candidates_from_empty_state_are_safe_with_a_crash() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: only computes"]
 fn three_ballots_are_safe_with_a_crash() {
     check(Bounds {
         must_reach: &[ADOPTED, COPIED, DECIDED_LATER, REFUSED, CRASHED],
@@ -518,7 +518,7 @@ fn three_ballots_are_safe_with_a_crash() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: only computes"]
 fn corruption_below_the_durability_mark_loses_no_decided_batch() {
     for assignments in [vec![ballot(2, 1)], vec![ballot(2, 1), ballot(3, 2)]] {
         check(Bounds {
@@ -531,7 +531,7 @@ fn corruption_below_the_durability_mark_loses_no_decided_batch() {
 
 /// The model can fail: bugs planted in the core break it.
 #[test]
-#[ignore = "slow"]
+#[ignore = "long"]
 fn planted_bugs_are_found() {
     let competing = [ballot(1, 1), ballot(2, 2)];
     let same_round = [ballot(1, 1), ballot(1, 2)];

@@ -47,7 +47,7 @@ fn kill_after(step_count: usize, is_failover: bool, victim: fn(&World) -> Option
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow: only computes"]
 fn a_promotion_survives_the_death_of_a_leader_or_the_controller_at_every_step() {
     let victims: [fn(&World) -> Option<usize>; 3] = [
         |world| world.leader(key_of(0)),
