@@ -9,7 +9,7 @@ use crate::interop::fresh;
 use crate::support::broker::Broker;
 
 pub(super) const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
-pub(super) const CONFIGS: &str = "kafka.admin.ConfigCommand";
+pub(super) const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";
 const PRODUCER: &str = "org.apache.kafka.tools.ConsoleProducer";
 const CONSUMER: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
 const OFFSETS: &str = "org.apache.kafka.tools.GetOffsetShell";
