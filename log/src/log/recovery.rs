@@ -22,7 +22,7 @@ use self::scan::Recovery;
 use crate::compaction::progress::ProgressFile;
 use crate::config::LogConfig;
 use crate::epochs_file::EpochsFile;
-use crate::file_names::{LOG_SUFFIX, file_name, parse_file_name};
+use crate::file_names::{INDEX_SUFFIX, LOG_SUFFIX, file_name, parse_file_name};
 use crate::jobs::DELETED_EXTENSION;
 use crate::log::Log;
 use crate::log::maintenance::Maintenance;
@@ -81,6 +81,8 @@ struct Found {
     /// Base offset and file size of each segment, ascending.
     segments: Vec<(u64, u64)>,
     snapshots: Vec<u64>,
+    /// Base offsets of index files.
+    indexes: Vec<u64>,
     /// Names of leftover temporary files.
     leftovers: Vec<String>,
     /// Base offsets of segments that were being deleted, ascending.
@@ -229,6 +231,8 @@ fn find(storage: &dyn Storage, dir: &Path) -> LogResult<Found> {
             found.deleted.push(base);
         } else if let Some(base) = parse_file_name(name, &format!(".{PATCHING_EXTENSION}")) {
             found.patched.push(base);
+        } else if let Some(base) = parse_file_name(name, INDEX_SUFFIX) {
+            found.indexes.push(base);
         } else if name.ends_with(".tmp") {
             found.leftovers.push(entry.name);
         }

@@ -307,6 +307,28 @@ fn retention_works_on_a_full_disk() {
 }
 
 #[test]
+fn reopening_finishes_a_deletion_that_a_full_disk_interrupted() {
+    let memory = prepared(30);
+    let storage: Arc<dyn Storage> = Arc::new(memory.clone());
+    let (mut log, _) = open(&storage, DIR.as_ref(), &config(), 30);
+    run_background(&mut log);
+    let orphan_count = || {
+        let names = Vec::from_iter(
+            storage.list(DIR.as_ref()).expect("listed").into_iter().map(|it| it.name),
+        );
+        names.iter().filter(|name| !names.contains(&name.replace(".index", ".log"))).count()
+    };
+    memory.set_capacity(Some(0));
+    log.trim(11).expect("trimmed");
+    run_background(&mut log);
+    assert_eq!(orphan_count(), 1);
+    drop(log);
+    memory.set_capacity(None);
+    assert!(open(&storage, DIR.as_ref(), &config(), 30).1.faulty.is_empty());
+    assert_eq!(orphan_count(), 0);
+}
+
+#[test]
 fn producers_of_segments_deleted_on_a_full_disk_are_stored_once_there_is_space() {
     let memory = prepared(0);
     let storage: Arc<dyn Storage> = Arc::new(memory.clone());

@@ -105,6 +105,12 @@ impl Recovery<'_> {
             let (base, _) = found.segments.remove(0);
             self.remove_segment(base)?;
         }
+        // A deletion that a full disk or a crash interrupted leaves the segment's index.
+        let first = found.segments.first().map_or(0, |(base, _)| start.min(*base));
+        for base in found.indexes.iter().filter(|base| **base < first) {
+            let path = self.dir.join(file_name(*base, INDEX_SUFFIX));
+            remove_if_there(&**self.storage, &path).map_err(LogError::io(&path))?;
+        }
         Ok(start)
     }
 
