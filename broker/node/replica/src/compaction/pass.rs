@@ -218,6 +218,8 @@ impl Verdict<'_> {
             false => batch.retain(DECOMPRESSED_SIZE, |record| self.keeps(record)),
         };
         match left {
+            // An earlier pass kept it as its producer's last batch.
+            Ok(Retained::All) if header.record_count() == 0 && !is_last => Kept::Nothing,
             Ok(Retained::All) => Kept::All,
             Ok(Retained::Some(left)) => Kept::Changed(left),
             Ok(Retained::Nothing) if is_last => Kept::Changed(batch.emptied()),

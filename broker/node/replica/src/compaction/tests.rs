@@ -336,3 +336,18 @@ fn full_disk_at_any_operation_only_postpones_compaction() {
     }
     assert!(put_off_count > 100, "{put_off_count}");
 }
+
+#[test]
+fn emptied_batch_goes_when_it_is_no_longer_its_producers_last() {
+    let mut world = World::new(1);
+    for _ in 0..5 {
+        world.write(1, false);
+        (0..100).for_each(|_| _ = world.write(2, false));
+        world.compact(0).unwrap();
+        let end = world.log().end();
+        let runs = world.log().view().read(0, 1 << 20, true, end).unwrap().batches;
+        let headers = runs.into_iter().flat_map(Batches::new).map(|it| *it.unwrap().header());
+        let counts = headers.filter(|it| it.producer_id == 1).map(|it| it.record_count);
+        assert_eq!(Vec::from_iter(counts), [0]);
+    }
+}
