@@ -4,14 +4,13 @@ use std::pin::Pin;
 use std::process::ExitCode;
 
 use clap::Subcommand;
-
-use crate::commands;
-use crate::error::BenchError;
-
 pub use commands::{
     ConnectionsArgs, ConsumeArgs, EndToEndArgs, FailoverArgs, LatencyArgs, PartitionsArgs,
     ProduceArgs, RecoveryArgs, TransactionsArgs,
 };
+
+use crate::commands;
+use crate::error::BenchError;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -65,7 +64,7 @@ impl BenchCommand {
         }
     }
 
-    /// Boxing compiles the measurement with this crate's optimization instead of the caller's.
+    /// Starts the chosen benchmark.
     fn measure(self) -> Pin<Box<dyn Future<Output = Result<(), BenchError>>>> {
         match self {
             Self::Produce(args) => Box::pin(commands::produce(args)),

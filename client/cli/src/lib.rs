@@ -19,15 +19,7 @@ pub mod records;
 pub mod reports;
 mod terminal;
 
-use std::pin::Pin;
 use std::process::ExitCode;
-
-use clap::Subcommand;
-
-use commands::{
-    acl, cluster, consume, doctor, group, produce, profile, quota, topic, transaction, user,
-};
-use terminal::output;
 
 pub use access::admin_args::AdminArgs;
 pub use access::connect::Connect;
@@ -36,6 +28,7 @@ pub use arguments::schedule::ScheduleArgs;
 #[doc(hidden)]
 pub use arguments::topic_names::suggesting;
 pub use arguments::units::plain_setting_value;
+use clap::Subcommand;
 pub use command_line::{
     CommandError, CommandHelp, CommandLine, CommandOutput, Effect, ErrorKind, Parameter,
 };
@@ -55,16 +48,21 @@ pub use commands::quota::QuotaCommand;
 pub use commands::topic::args::TopicCommand;
 pub use commands::transaction::TransactionCommand;
 pub use commands::user::UserCommand;
+use commands::{
+    acl, cluster, consume, doctor, group, produce, profile, quota, topic, transaction, user,
+};
 pub use files::atomic_file::replace_file;
 pub use files::properties::{Property, read_properties};
-pub use files::toml_text::{text_of_toml, toml_error};
-pub use synod_client_core::text_of_file;
-pub use terminal::output::escaped_json;
-#[doc(hidden)]
-pub use terminal::progress;
 // The released name.
 #[doc(hidden)]
 pub use files::toml_text::toml_error as mistake_in_toml;
+pub use files::toml_text::{text_of_toml, toml_error};
+use futures_util::future::{BoxFuture, LocalBoxFuture};
+pub use synod_client_core::text_of_file;
+use terminal::output;
+pub use terminal::output::escaped_json;
+#[doc(hidden)]
+pub use terminal::progress;
 
 /// A command that talks to a cluster.
 #[derive(Debug, Subcommand)]
@@ -92,25 +90,20 @@ pub enum ClientCommand {
 impl ClientCommand {
     /// Runs the command to its end and says how the process should exit. Results go to standard
     /// output; errors go to standard error, one line each.
-    pub async fn run(self) -> ExitCode {
-        // Boxing compiles these two with this crate's optimization instead of the caller's.
-        type Boxed = Pin<Box<dyn Future<Output = Result<(), output::Failure>>>>;
-        fn produce(args: ProduceArgs) -> Boxed {
-            Box::pin(produce::run(args))
-        }
-        fn consume(args: ConsumeArgs) -> Boxed {
-            Box::pin(consume::run(args))
-        }
-        let result = match self {
-            Self::Topic(command) => topic::run(command).await,
-            Self::Produce(args) => produce(args).await,
-            Self::Consume(args) => consume(args).await,
-            Self::Group(command) => group::run(command).await,
-            Self::Transaction(command) => transaction::run(command).await,
-            Self::Cluster(command) => cluster::run(command).await,
-            Self::Doctor(args) => doctor::run(&args).await,
-        };
-        output::conclude(result)
+    pub fn run(self) -> LocalBoxFuture<'static, ExitCode> {
+        // An `async fn` would be compiled again, with all commands, in each package that awaits it.
+        Box::pin(async move {
+            let result = match self {
+                Self::Topic(command) => topic::run(command).await,
+                Self::Produce(args) => produce::run(args).await,
+                Self::Consume(args) => consume::run(args).await,
+                Self::Group(command) => group::run(command).await,
+                Self::Transaction(command) => transaction::run(command).await,
+                Self::Cluster(command) => cluster::run(command).await,
+                Self::Doctor(args) => doctor::run(&args).await,
+            };
+            output::conclude(result)
+        })
     }
 }
 
@@ -134,12 +127,14 @@ pub enum SecurityCommand {
 
 impl SecurityCommand {
     /// As [`ClientCommand::run`].
-    pub async fn run(self) -> ExitCode {
-        output::conclude(match self {
-            Self::User(command) => user::run(command).await,
-            Self::Acl(command) => acl::run(command).await,
-            Self::Quota(command) => quota::run(command).await,
-            Self::Profile(args) => profile::run(args),
+    pub fn run(self) -> BoxFuture<'static, ExitCode> {
+        Box::pin(async move {
+            output::conclude(match self {
+                Self::User(command) => user::run(command).await,
+                Self::Acl(command) => acl::run(command).await,
+                Self::Quota(command) => quota::run(command).await,
+                Self::Profile(args) => profile::run(args),
+            })
         })
     }
 }

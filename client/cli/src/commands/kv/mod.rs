@@ -13,15 +13,15 @@ mod store;
 use std::process::ExitCode;
 
 use clap::Subcommand;
-
-use crate::terminal::output::{Failure, conclude};
-
+use futures_util::future::BoxFuture;
 pub use keys::KvCommand;
 pub(crate) use keys::run as run_keys;
 pub use lease::LeaseCommand;
 pub(crate) use lease::run as run_lease;
 pub use lock::LockArgs;
 pub use store::StoreArgs;
+
+use crate::terminal::output::{Failure, conclude};
 
 /// A command for the store of keys.
 #[derive(Debug, Subcommand)]
@@ -39,12 +39,14 @@ pub enum StoreCommand {
 
 impl StoreCommand {
     /// As [`ClientCommand::run`](crate::ClientCommand::run).
-    pub async fn run(self) -> ExitCode {
-        match self {
-            Self::Kv(command) => conclude(keys::run(command).await),
-            Self::Lease(command) => conclude(lease::run(command).await),
-            Self::Lock(args) => lock::run(args).await.unwrap_or_else(|it| conclude(Err(it))),
-        }
+    pub fn run(self) -> BoxFuture<'static, ExitCode> {
+        Box::pin(async move {
+            match self {
+                Self::Kv(command) => conclude(keys::run(command).await),
+                Self::Lease(command) => conclude(lease::run(command).await),
+                Self::Lock(args) => lock::run(args).await.unwrap_or_else(|it| conclude(Err(it))),
+            }
+        })
     }
 }
 

@@ -12,6 +12,7 @@ mod verify;
 use std::process::ExitCode;
 
 use clap::Subcommand;
+use futures_util::future::BoxFuture;
 use synod_wire::mirror::MirrorOperation;
 
 use crate::terminal::output::{Failure, conclude};
@@ -49,8 +50,8 @@ pub enum MirrorCommand {
 
 impl MirrorCommand {
     /// As [`ClientCommand::run`](crate::ClientCommand::run).
-    pub async fn run(self) -> ExitCode {
-        conclude(run(self).await)
+    pub fn run(self) -> BoxFuture<'static, ExitCode> {
+        Box::pin(async move { conclude(run(self).await) })
     }
 }
 

@@ -10,6 +10,7 @@ mod work;
 use std::process::ExitCode;
 
 use clap::Subcommand;
+use futures_util::future::LocalBoxFuture;
 
 use super::group::args::{DeleteArgs, DescribeArgs, ListArgs, ResetArgs};
 use crate::terminal::output::{Failure, conclude};
@@ -40,8 +41,8 @@ pub enum QueueCommand {
 
 impl QueueCommand {
     /// As [`ClientCommand::run`](crate::ClientCommand::run).
-    pub async fn run(self) -> ExitCode {
-        conclude(run(self).await)
+    pub fn run(self) -> LocalBoxFuture<'static, ExitCode> {
+        Box::pin(async move { conclude(run(self).await) })
     }
 }
 
