@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use clap::Args;
+use futures_util::FutureExt;
 use synod_client_core::producer::{Acks, Delivery, Producer, ProducerConfig, Receipt};
 use tokio::sync::mpsc;
 
@@ -117,7 +118,11 @@ pub(crate) async fn run(args: ProduceArgs) -> Result<(), Failure> {
     let mut source = Source { pieces, progress, in_bytes: in_bytes.is_some() };
     let mut sent = Sent::new(args.json);
     let limit = args.count.unwrap_or(u64::MAX);
-    let is_interrupted = send(&producer, &mut source, limit, &mut shape, &mut sent).await?;
+    let is_interrupted = tokio::select! {
+        biased;
+        () = stop::asked() => true,
+        ended = send(&producer, &mut source, limit, &mut shape, &mut sent) => ended.map(|()| false)?,
+    };
     let interrupted =
         |count, more| Failure::failed(format!("interrupted: {count} records were written{more}"));
     tokio::select! {
@@ -139,34 +144,38 @@ pub(crate) async fn run(args: ProduceArgs) -> Result<(), Failure> {
 
 /// What is read, and how far it has come.
 struct Source {
-    pieces: mpsc::Receiver<io::Result<Piece>>,
+    pieces: mpsc::Receiver<Vec<io::Result<Piece>>>,
     progress: Progress,
     /// Whether progress is counted in bytes and not in records.
     in_bytes: bool,
 }
 
-/// Sends one record after the other until the input ends or something fails. Returns true when it
-/// was interrupted before; what was read so far is still delivered.
+/// Sends one record after the other until the input ends or something fails. If it is cancelled,
+/// the records that it has sent are still delivered.
 async fn send(
     producer: &Producer,
     source: &mut Source,
     limit: u64,
     shape: &mut Shape,
     sent: &mut Sent,
-) -> Result<bool, Failure> {
-    let stop = stop::asked();
-    tokio::pin!(stop);
+) -> Result<(), Failure> {
     let (mut number, mut size) = (0, 0);
+    let mut group = Vec::new().into_iter();
     while number < limit && sent.failed.is_none() {
-        let piece = tokio::select! {
-            piece = source.pieces.recv(), if sent.deliveries.len() < MAX_UNSETTLED => piece,
-            settled = sent.settle_one() => {
-                settled?;
-                continue;
+        let Some(piece) = group.next() else {
+            source.progress.show(if source.in_bytes { size } else { number });
+            // The producer's task runs on this thread too.
+            tokio::task::yield_now().await;
+            tokio::select! {
+                biased;
+                settled = sent.settle_some() => settled?,
+                next = source.pieces.recv(), if sent.deliveries.len() < MAX_UNSETTLED => {
+                    let Some(next) = next else { break };
+                    group = next.into_iter();
+                }
             }
-            () = &mut stop => return Ok(true),
+            continue;
         };
-        let Some(piece) = piece else { break };
         number += 1;
         let record = piece.map_err(|error| error.to_string()).and_then(|piece| {
             size += piece.size;
@@ -181,9 +190,8 @@ async fn send(
             Ok(delivery) => sent.deliveries.push_back((number, delivery)),
             Err(reason) => sent.fail(number, reason),
         }
-        source.progress.show(if source.in_bytes { size } else { number });
     }
-    Ok(false)
+    Ok(())
 }
 
 /// Counts records, or bytes where it is known how many there are.
@@ -233,6 +241,15 @@ impl Sent {
     async fn settle_all(&mut self) -> Result<(), Failure> {
         while !self.deliveries.is_empty() {
             self.settle_one().await?;
+        }
+        Ok(())
+    }
+
+    /// Waits for the oldest one, and also settles the following ones that are done.
+    async fn settle_some(&mut self) -> Result<(), Failure> {
+        self.settle_one().await?;
+        while let Some(settled) = self.settle_one().now_or_never() {
+            settled?;
         }
         Ok(())
     }

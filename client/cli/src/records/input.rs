@@ -5,6 +5,7 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::Path;
 
 use bytes::Bytes;
+use memchr::memmem;
 use synod_security::encoding::{Encoding, MARKS, utf8_of_utf16};
 use tokio::sync::mpsc;
 
@@ -13,8 +14,11 @@ use crate::terminal::output::Failure;
 /// Largest record that is read, in bytes.
 pub(crate) const MAX_RECORD_SIZE: usize = 16 << 20;
 
-/// Records read ahead of the producer.
-const READ_AHEAD: usize = 1024;
+/// Records are passed to the producer in groups, each from one read of at most this size.
+const READ_SIZE: usize = 128 << 10;
+
+/// Groups read ahead of the producer.
+const READ_AHEAD: usize = 8;
 
 /// Where records come from.
 pub(crate) struct Input {
@@ -57,19 +61,21 @@ impl Input {
         Ok(Self { reader: Box::new(file), size })
     }
 
-    /// Reads on a thread of its own, since reading standard input blocks. An error is the last
-    /// item.
-    pub(crate) fn read(self, cut: Cut) -> io::Result<mpsc::Receiver<io::Result<Piece>>> {
+    /// Reads on a thread of its own, since reading standard input blocks. A group with an error
+    /// is the last.
+    pub(crate) fn read(self, cut: Cut) -> io::Result<mpsc::Receiver<Vec<io::Result<Piece>>>> {
         let (sender, receiver) = mpsc::channel(READ_AHEAD);
         let work = move || {
             let mut pieces = match Pieces::new(self.reader, cut) {
                 Ok(pieces) => pieces,
-                Err(error) => return drop(sender.blocking_send(Err(error))),
+                Err(error) => return drop(sender.blocking_send(vec![Err(error)])),
             };
-            while let Some(piece) = pieces.next(MAX_RECORD_SIZE).transpose() {
-                let failed = piece.is_err();
+            while let Some(first) = pieces.next(MAX_RECORD_SIZE).transpose() {
+                let mut group = vec![first];
+                pieces.take_buffered(&mut group);
+                let failed = group.iter().any(Result::is_err);
                 // The other end is gone when the command ends early.
-                if sender.blocking_send(piece).is_err() || failed {
+                if sender.blocking_send(group).is_err() || failed {
                     return;
                 }
             }
@@ -83,6 +89,9 @@ struct Pieces {
     reader: BufReader<Box<dyn Read + Send>>,
     encoding: Encoding,
     cut: Cut,
+    /// The delimiter, which begins at a multiple of `step`.
+    end: Vec<u8>,
+    step: usize,
 }
 
 impl Pieces {
@@ -100,32 +109,46 @@ impl Pieces {
                 None => input = Box::new(Cursor::new(begin).chain(input)),
             }
         }
-        Ok(Self { reader: BufReader::new(input), encoding, cut })
-    }
-
-    /// The next piece; `None` at the end. A last one needs no end of its own.
-    fn next(&mut self, max_size: usize) -> io::Result<Option<Piece>> {
-        let (end, step) = match (&self.cut, self.encoding) {
+        let (end, step) = match (&cut, encoding) {
             (Cut::At(delimiter), _) => (&delimiter[..], 1),
             (Cut::Line, Encoding::Utf8) => (&b"\n"[..], 1),
             (Cut::Line, Encoding::Utf16Le) => (&b"\n\0"[..], 2),
             (Cut::Line, Encoding::Utf16Be) => (&b"\0\n"[..], 2),
         };
-        let mut bytes = read_until(&mut self.reader, end, step, max_size)?;
-        if bytes.is_empty() {
-            return Ok(None);
+        let end = end.to_vec();
+        Ok(Self { reader: BufReader::with_capacity(READ_SIZE, input), encoding, cut, end, step })
+    }
+
+    /// The next piece; `None` at the end. A last one needs no end of its own.
+    fn next(&mut self, max_size: usize) -> io::Result<Option<Piece>> {
+        let bytes = read_until(&mut self.reader, &self.end, self.step, max_size)?;
+        (!bytes.is_empty()).then(|| self.piece(bytes.into())).transpose()
+    }
+
+    /// Adds the complete pieces that were already read. They share one allocation.
+    fn take_buffered(&mut self, group: &mut Vec<io::Result<Piece>>) {
+        let (buffer, mut start) = (Bytes::copy_from_slice(self.reader.buffer()), 0);
+        for at in memmem::find_iter(&buffer, &self.end).filter(|at| at.is_multiple_of(self.step)) {
+            let end = at + self.end.len();
+            group.push(self.piece(buffer.slice(start..end)));
+            start = end;
         }
+        self.reader.consume(start);
+    }
+
+    /// Removes the delimiter, and converts text to UTF-8.
+    fn piece(&self, mut bytes: Bytes) -> io::Result<Piece> {
         let size = bytes.len() as u64;
-        if bytes.ends_with(end) {
-            bytes.truncate(bytes.len() - end.len());
+        if bytes.ends_with(&self.end) {
+            bytes.truncate(bytes.len() - self.end.len());
         }
-        if step == 2 {
-            bytes = utf8_of_utf16(&bytes, self.encoding)?.into_bytes();
+        if self.step == 2 {
+            bytes = utf8_of_utf16(&bytes, self.encoding)?.into();
         }
         if self.cut == Cut::Line && bytes.ends_with(b"\r") {
-            bytes.pop();
+            bytes.truncate(bytes.len() - 1);
         }
-        Ok(Some(Piece { bytes: bytes.into(), size }))
+        Ok(Piece { bytes, size })
     }
 }
 
@@ -169,6 +192,24 @@ mod tests {
         }
         assert!(input.len() as u64 - size <= 3, "all but a mark");
         Ok(found)
+    }
+
+    #[test]
+    fn groups_have_the_same_pieces_as_single_reads() {
+        // In UTF-16, the bytes of a line end also occur between these two characters.
+        let text = format!("\u{feff}{}last", "a\r\n\n\u{a01}\u{100}---b--\n".repeat(READ_SIZE / 8));
+        let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let utf8 = text.into_bytes();
+        for (bytes, cut) in [(&utf8, Cut::Line), (&utf16, Cut::Line), (&utf8, Cut::At("--".into()))]
+        {
+            let reader = || Box::new(Cursor::new(bytes.clone()));
+            let mut single = Pieces::new(reader(), cut.clone()).unwrap();
+            let mut groups = Input { reader: reader(), size: None }.read(cut).unwrap();
+            for piece in std::iter::from_fn(|| groups.blocking_recv()).flatten() {
+                assert_eq!(piece.ok(), single.next(100).unwrap());
+            }
+            assert_eq!(single.next(100).unwrap(), None);
+        }
     }
 
     #[test]
