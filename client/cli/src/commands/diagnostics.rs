@@ -85,7 +85,11 @@ impl DiagnosticsArgs {
     }
 
     /// Collects what the cluster reports until `deadline`, and passes on each file when it is done.
-    pub async fn collect(mut self, deadline: Instant, add: &dyn Fn(Diagnostic)) {
+    pub fn collect(self, deadline: Instant, add: &dyn Fn(Diagnostic)) -> LocalBoxFuture<'_, ()> {
+        self.collect_all(deadline, add).boxed_local()
+    }
+
+    async fn collect_all(mut self, deadline: Instant, add: &dyn Fn(Diagnostic)) {
         self.doctor.admin.json = true;
         let doctor = view("doctor.json", doctor::run(&self.doctor).boxed_local(), deadline);
         let rest = async {
