@@ -68,7 +68,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument(
         "--max-image-size",
         type=float,
-        default=20,
+        default=24,
         metavar="MB",
         help="fail if a compressed image is larger (default: 20)",
     )

@@ -12,8 +12,7 @@ fn the_release_artifacts_install_and_serve() {
     release.args(["--binary", env!("CARGO_BIN_EXE_synod"), "--output"]).arg(output.path());
     // The .rpm needs rpmbuild.
     release.args(["--only", "archive", "deb", "wheel", "image"]);
-    // With this binary and fast compression, the image is 1.5 times as large as that of a release,
-    // which may have 20 MB.
+    // With this binary and fast compression, the image is larger than that of a release.
     release.args(["--max-image-size", "29"]).env("ZSTD_CLEVEL", "3");
     assert!(release.status().expect("Python 3 is installed").success());
 
