@@ -70,7 +70,7 @@ def parse_arguments() -> argparse.Namespace:
         type=float,
         default=24,
         metavar="MB",
-        help="fail if a compressed image is larger (default: 20)",
+        help="fail if a compressed image is larger (default: 24)",
     )
     parser.add_argument(
         "--upgrade-from",
