@@ -67,6 +67,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use synod_log::batch::BatchHeader;
 use synod_log::key::PartitionKey;
+use synod_node::metadata_quorum::METADATA_KEY;
 
 use self::s01_one_value::OneValue;
 use self::s02_one_leader::OneLeader;
@@ -94,7 +95,6 @@ use crate::workloads::mirror::{self, is_mirrored};
 use crate::workloads::queues::is_of_queues;
 use crate::workloads::scheduled::is_of_schedules;
 use crate::workloads::transactions::is_transacted;
-use synod_node::metadata_quorum::METADATA_KEY;
 
 /// What the invariants remember of a run.
 #[derive(Debug, Default)]
@@ -171,7 +171,10 @@ impl Invariants {
             // S11 and S26 to S28 check their content.
             return Ok(());
         }
-        if let Some(expected) = self.order.observe(key, header) {
+        // A topic that takes a deleted one's name gets its markers, which have no sequence number.
+        if !header.is_control()
+            && let Some(expected) = self.order.observe(key, header)
+        {
             Order::check(key, header, expected)?;
             s08_no_duplicate::check(key, header, expected)?;
         }

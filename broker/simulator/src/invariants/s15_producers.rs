@@ -34,7 +34,9 @@ impl Producers {
         if state.0 != epoch {
             *state = (epoch, VecDeque::new());
         }
-        state.1.push_back((header.base_sequence(), header.base_offset()));
+        if !header.is_control() {
+            state.1.push_back((header.base_sequence(), header.base_offset()));
+        }
         if state.1.len() > REMEMBERED {
             state.1.pop_front();
         }

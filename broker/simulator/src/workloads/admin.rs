@@ -2,7 +2,16 @@
 //! decided changes.
 
 use std::sync::mpsc::{self, TryRecvError};
+
 use synod_log::key::PartitionKey;
+use synod_node::controller::request::{
+    ChangeReplicas, CreateTopics, NewReplicas, NewTopic, TopicRef,
+};
+use synod_node::controller::{Answer, Ask, ControllerRequest};
+use synod_node::groups::OFFSETS_TOPIC;
+use synod_node::metadata::TopicId;
+use synod_node::state_log::NotDone;
+use synod_node::transactions::TRANSACTIONS_TOPIC;
 
 use crate::agenda::{MS, Micros, SECOND};
 use crate::cluster::process::Input;
@@ -17,15 +26,8 @@ use crate::workloads::mirror::is_mirrored;
 use crate::workloads::queues::{JOBS_KEY, is_of_queues};
 use crate::workloads::scheduled::{SOURCE_KEY, is_of_schedules};
 use crate::workloads::transactions::{self, DATA_ID, DATA_TOPIC, STATE_ID, is_transacted};
+use crate::workloads::undelete::is_stand_in;
 use crate::world::{Event, World};
-use synod_node::controller::request::{
-    ChangeReplicas, CreateTopics, NewReplicas, NewTopic, TopicRef,
-};
-use synod_node::controller::{Answer, Ask, ControllerRequest};
-use synod_node::groups::OFFSETS_TOPIC;
-use synod_node::metadata::TopicId;
-use synod_node::state_log::NotDone;
-use synod_node::transactions::TRANSACTIONS_TOPIC;
 
 /// How often the administrator looks at what became of its requests.
 const INTERVAL: Micros = 50 * MS;
@@ -223,6 +225,10 @@ impl World {
         }
         for topic in news.deleted {
             self.clients.forget(topic);
+        }
+        // These are never restored.
+        for topic in image.deleted_topics().filter(|it| is_stand_in(it)) {
+            self.clients.forget(topic.id.partition(0).topic);
         }
     }
 }

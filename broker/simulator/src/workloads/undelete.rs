@@ -17,7 +17,7 @@ use crate::world::World;
 /// The ids of stand-ins begin with this.
 const STAND_IN: &[u8; 8] = b"stand-in";
 
-fn is_stand_in(topic: &TopicImage) -> bool {
+pub(crate) fn is_stand_in(topic: &TopicImage) -> bool {
     topic.id.bytes().starts_with(STAND_IN)
 }
 
