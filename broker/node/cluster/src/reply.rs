@@ -12,7 +12,7 @@ impl<T> Reply<T> {
         Reply(Box::new(take))
     }
 
-    /// Answers. Whoever asked may be gone.
+    /// Sends the response. The receiver may have been dropped.
     pub fn send(self, answer: T) {
         (self.0)(answer);
     }

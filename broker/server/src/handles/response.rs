@@ -6,6 +6,6 @@ use tokio::sync::oneshot;
 /// A reply, and its answer to wait for. That fails if none will come.
 pub(crate) fn answer<T: Send + 'static>() -> (Reply<T>, oneshot::Receiver<T>) {
     let (sender, answer) = oneshot::channel();
-    // Whoever asked may be gone.
+    // The receiver may have been dropped.
     (Reply::new(move |it| drop(sender.send(it))), answer)
 }

@@ -227,7 +227,7 @@ fn all_or_none(records: Result<Vec<MetadataRecord>, AdminError>) -> (Vec<Metadat
     }
 }
 
-/// Where an answer goes.
+/// The callback for the controller's response.
 pub type Reply = crate::reply::Reply<Result<Answer, NotDone>>;
 
 /// A request to the controller with the place for its answer.

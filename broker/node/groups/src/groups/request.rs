@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-/// Where an answer goes; whoever asked may be gone.
+/// The callback for a response. The client may have disconnected.
 pub use synod_cluster::reply::Reply;
 use synod_cluster::state_log::{Request, Unserved};
 use synod_wire::Str;

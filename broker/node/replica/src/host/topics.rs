@@ -119,7 +119,7 @@ impl<S: TopicService> Hosted for Host<S> {
         let request: Box<dyn Any> = request;
         match request.downcast::<S::Request>() {
             Ok(request) => self.service.handle(*request, now),
-            // Whoever asked sees that nobody will answer.
+            // Dropping the request tells its sender that no response will come.
             Err(_) => tracing::error!(
                 "internal error: dropped a request that was routed to the wrong service"
             ),

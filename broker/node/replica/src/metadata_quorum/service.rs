@@ -215,7 +215,7 @@ impl Service for MetadataService {
         }
     }
 
-    /// Hands the log's answers to whoever asked.
+    /// Sends the log's responses to their requesters.
     fn handle_answered(&mut self) -> bool {
         let released = self.released.take();
         let any = !released.is_empty();
