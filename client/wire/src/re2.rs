@@ -11,8 +11,19 @@ const NAME_CHARACTERS: [(&str, &str, &str); 6] = [
     (r"\-", "Pd", "Common"),
 ];
 
-const UNICODE_CLASSES: &str = "Any Common Latin C Cc Cf Co Cs L Ll Lm Lo Lt Lu M Mc Me Mn N Nd Nl \
-                               No P Pc Pd Pe Pf Pi Po Ps S Sc Sk Sm So Z Zl Zp Zs";
+/// The categories and scripts that Kafka accepts.
+const UNICODE_CLASSES: &str = "\
+    Any Arabic Armenian Avestan Balinese Bamum Batak Bengali Bopomofo Brahmi Braille Buginese \
+    Buhid C Canadian_Aboriginal Carian Cc Cf Cham Cherokee Co Common Coptic Cs Cuneiform Cypriot \
+    Cyrillic Deseret Devanagari Egyptian_Hieroglyphs Ethiopic Georgian Glagolitic Gothic Greek \
+    Gujarati Gurmukhi Han Hangul Hanunoo Hebrew Hiragana Imperial_Aramaic Inherited \
+    Inscriptional_Pahlavi Inscriptional_Parthian Javanese Kaithi Kannada Katakana Kayah_Li \
+    Kharoshthi Khmer L Lao Latin Lepcha Limbu Linear_B Lisu Ll Lm Lo Lt Lu Lycian Lydian M \
+    Malayalam Mandaic Mc Me Meetei_Mayek Mn Mongolian Myanmar N Nd New_Tai_Lue Nko Nl No Ogham \
+    Ol_Chiki Old_Italic Old_Persian Old_South_Arabian Old_Turkic Oriya Osmanya P Pc Pd Pe Pf \
+    Phags_Pa Phoenician Pi Po Ps Rejang Runic S Samaritan Saurashtra Sc Shavian Sinhala Sk Sm So \
+    Sundanese Syloti_Nagri Syriac Tagalog Tagbanwa Tai_Le Tai_Tham Tai_Viet Tamil Telugu Thaana \
+    Thai Tibetan Tifinagh Ugaritic Unknown Vai Yi Z Zl Zp Zs";
 
 /// Rewrites an expression for any text. Unicode classes such as `\pL` remain unsupported.
 ///
@@ -159,6 +170,6 @@ fn named_class_length(text: &str) -> Option<usize> {
 
 /// The name of a class, and the text behind its `end`.
 fn split_name<'a>(text: &'a str, end: &str) -> Option<(&'a str, &'a str)> {
-    let rest = text.trim_start_matches(|it: char| it.is_ascii_alphabetic() || it == '^');
+    let rest = text.trim_start_matches(|it: char| it.is_ascii_alphabetic() || "^_".contains(it));
     Some((&text[..text.len() - rest.len()], rest.strip_prefix(end)?))
 }

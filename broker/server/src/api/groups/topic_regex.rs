@@ -1,13 +1,13 @@
 //! Regular expressions in the subscriptions of consumer groups.
 
 use regex_lite::{Regex, RegexBuilder};
+use synod_node::groups::GroupRequest;
+use synod_node::groups::request::Resolution;
 use synod_wire::security::ResourceType::Topic;
 use synod_wire::{Str, re2};
 
 use super::coordinator::ask;
 use crate::context::Context;
-use synod_node::groups::GroupRequest;
-use synod_node::groups::request::Resolution;
 
 /// Bytes of a compiled expression. Matching takes at most this size times the length of the name.
 const COMPILED_SIZE: usize = 256 << 10;
@@ -79,6 +79,8 @@ mod tests {
             ("a{,2}|a{1, 2}|a{01}", "a", false),
             (r"\141\x{62}[\x61-\x63]\_", "abb_", true),
             (r"\p{Lu}[\pL\pN-]+\PL", "Ab-1.", true),
+            (r"[\p{Greek}a]\P{Old_Italic}", "ab", true),
+            (r"\p{Greek}", "a", false),
             (r"\p{^Ll}|\pS", "a", false),
         ] {
             let regex = compile_for_topics(pattern).expect(pattern);
