@@ -10,6 +10,7 @@ use synod_etcd::messages::Quota;
 use synod_etcd::protobuf::{Budget, Message};
 
 use super::limits::ENTRY_SIZE;
+use super::record::Lease;
 use super::store::Totals;
 use super::tree::Tree;
 use super::version::Version;
@@ -31,7 +32,11 @@ fn restore(dir: &CheckpointDir) -> io::Result<(Store, Prefix)> {
     let (tree, note) = Tree::open(dir)?;
     let Note { end, epoch, totals, quotas } =
         Note::decode(&note, Budget::ANSWER).or(Err(io::ErrorKind::InvalidData))?;
-    let store = Store { tree, totals, quotas: Arc::new(quotas), log: None };
+    let leases = tree.scan(keys::from(keys::lease(i64::MIN))).filter_map(|(key, lease)| {
+        Some((keys::lease_of(&key), Lease::decode(&lease?, Budget::ANSWER).ok()?))
+    });
+    let store =
+        Store { leases: leases.collect(), tree, totals, quotas: Arc::new(quotas), log: None };
     Ok((store, Prefix { end, epoch: epoch as i32 }))
 }
 

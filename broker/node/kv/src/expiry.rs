@@ -46,8 +46,8 @@ impl Expiry {
         let Some(from) = self.unadopted else { return };
         let mut leases = store.leases_from(from);
         for (id, lease) in leases.by_ref().take(ADOPTED_LEASES) {
-            if let Some(lease) = lease.filter(|_| !self.timers.contains_key(&id)) {
-                self.set(id, logged(&lease), self.begun_ms);
+            if !self.timers.contains_key(&id) {
+                self.set(id, logged(lease), self.begun_ms);
             }
         }
         self.unadopted = leases.next().map(|(id, _)| id);

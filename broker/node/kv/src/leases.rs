@@ -95,9 +95,9 @@ pub(super) fn list(store: &Store, effort: &mut Effort) -> Result<LeaseLeasesResp
         return Err(Error::ANSWER_TOO_LARGE);
     }
     let mut leases = Vec::new();
-    for (id, lease) in store.leases_from(i64::MIN) {
+    for (id, _) in store.leases_from(i64::MIN) {
         effort.look()?;
-        leases.extend(lease.map(|_| LeaseStatus { id }));
+        leases.push(LeaseStatus { id });
     }
     Ok(LeaseLeasesResponse { header: store.header(), leases })
 }

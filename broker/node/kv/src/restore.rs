@@ -111,7 +111,7 @@ impl Edit {
             restore.next_revision = version.mod_revision();
             self.add(Record::Version(version.place, None))?;
         }
-        let leases = store.leases_from(restore.next_lease).filter(|(_, lease)| lease.is_some());
+        let leases = store.leases_from(restore.next_lease);
         for (id, _) in leases.take(SWEPT_VERSIONS.1 - self.records.len()) {
             restore.next_lease = id;
             self.add(Record::Lease(id, None))?;

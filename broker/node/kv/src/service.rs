@@ -44,8 +44,8 @@ pub struct KvService {
     first_garbage: Garbage,
     /// Versions that were decided since the last look for a chore.
     added: usize,
-    /// The expiry and sweeping that is in progress. It tells whether it was decided.
-    chore: Option<mpsc::Receiver<bool>>,
+    /// The expiry and sweeping that is in progress. If it is decided, it reports the first garbage.
+    chore: Option<mpsc::Receiver<Option<Garbage>>>,
 }
 
 /// What the store holds, for metrics.
@@ -172,36 +172,34 @@ impl KvService {
         }
         let (due, swept) = (self.expiry.poll_due(self.now_ms), self.swept);
         let added = std::mem::take(&mut self.added);
-        let store = self.log.state();
-        if self.first_garbage.0 <= swept {
-            let to_come = (store.revision() + 1, Place::default());
-            let first = store.garbage_from(self.first_garbage).next();
-            self.first_garbage = first.map_or(to_come, |(first, _)| first.min(to_come));
-        }
         let first = self.first_garbage;
         if first.0 <= swept || !due.is_empty() {
             let (reply, decided) = Reply::channel();
             self.chore = Some(decided);
             let chore = move |store: &Store| {
-                [leases::expire(store, &due), space::sweep(store, first, swept, added)].concat()
+                let to_come = (store.revision() + 1, Place::default());
+                let first =
+                    store.garbage_from(first).next().map_or(to_come, |it| it.0.min(to_come));
+                let removals = space::sweep(store, first, swept, added);
+                ([leases::expire(store, &due), removals].concat(), first)
             };
-            self.tidy(chore, |is_decided| reply.send(is_decided));
+            self.tidy(chore, |first| reply.send(first));
         }
     }
 
-    /// Writes what no client has asked for.
-    fn tidy(
+    /// Writes records that no client has requested. `done` gets the result if they are decided.
+    fn tidy<R: Send + 'static>(
         &mut self,
-        write: impl FnOnce(&Store) -> Vec<Record> + Send + 'static,
-        done: impl FnOnce(bool) + Send + 'static,
+        write: impl FnOnce(&Store) -> (Vec<Record>, R) + Send + 'static,
+        done: impl FnOnce(Option<R>) + Send + 'static,
     ) {
         self.log.submit(
             |store| {
-                let records =
+                let written =
                     if store.is_restoring() { Err(Error::RESTORING) } else { Ok(write(store)) };
-                store.vouch(records).map_or((Vec::new(), false), |it| (it, true))
+                store.vouch(written).map_or((Vec::new(), None), |(records, it)| (records, Some(it)))
             },
-            |outcome| done(outcome == Ok(true)),
+            |outcome| done(outcome.ok().flatten()),
         );
     }
 
@@ -284,12 +282,13 @@ impl Service for KvService {
     }
 
     fn handle_answered(&mut self) -> bool {
-        let Some(Ok(is_decided)) = self.chore.as_ref().map(|it| it.try_recv()) else {
+        let Some(Ok(first)) = self.chore.as_ref().map(|it| it.try_recv()) else {
             return false;
         };
         self.chore = None;
         // What was refused waits for the next tick.
-        if is_decided {
+        if let Some(first) = first {
+            self.first_garbage = first;
             self.begin_chore();
         }
         true
@@ -373,7 +372,7 @@ impl TopicService for KvService {
         self.swept = std::mem::replace(&mut self.next_swept, store.totals.compacted);
         if store.totals.history_size > limit {
             let first = self.first_garbage;
-            self.tidy(move |store| space::compact_excess(store, first, limit), drop);
+            self.tidy(move |store| (space::compact_excess(store, first, limit), ()), drop);
         }
         self.show_usage();
     }

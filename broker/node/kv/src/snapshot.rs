@@ -28,7 +28,7 @@ pub(super) fn part(
             let next = SnapshotRequest { revision, next_lease: Some(id), ..Default::default() };
             return Ok(SnapshotPart { next: Some(next), ..part });
         }
-        part.leases.extend(lease.map(|it| SnapshotLease { id, ttl: it.ttl }));
+        part.leases.push(SnapshotLease { id, ttl: lease.ttl });
     }
     range.key = range.key.max(request.next_key.clone());
     let Page { kvs, next_key } = page(store, &range, effort)?;

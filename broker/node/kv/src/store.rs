@@ -10,11 +10,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
+use rpds::RedBlackTreeMapSync;
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_cluster::state_log::checkpoint::Checkpointing;
 use synod_cluster::state_log::{EncodedRecord, StateError, StateMachine};
 use synod_etcd::messages::{Header, KeyValue, Quota};
-use synod_etcd::protobuf::{Budget, Message};
+use synod_etcd::protobuf::Message;
 use synod_etcd::{Error, KeyRange};
 use synod_log::LogView;
 
@@ -33,6 +34,8 @@ pub struct Store {
     pub(super) totals: Totals,
     /// In the order of their prefixes.
     pub(super) quotas: Arc<Vec<Quota>>,
+    /// A copy of the leases in the tree. Timers need them on the shard, which must not read files.
+    pub(super) leases: RedBlackTreeMapSync<i64, Lease>,
     /// For the values that checkpoints leave there.
     pub(super) log: Option<LogView>,
 }
@@ -137,13 +140,11 @@ impl Store {
     }
 
     pub(super) fn lease(&self, id: i64) -> Option<Lease> {
-        Lease::decode(&self.tree.get(&keys::lease(id))?, Budget::ANSWER).ok()
+        self.leases.get(&id).cloned()
     }
 
-    pub(super) fn leases_from(&self, id: i64) -> impl Iterator<Item = (i64, Option<Lease>)> {
-        self.tree.scan(keys::from(keys::lease(id))).map(|(key, lease)| {
-            (keys::lease_of(&key), lease.and_then(|it| Lease::decode(&it, Budget::ANSWER).ok()))
-        })
+    pub(super) fn leases_from(&self, id: i64) -> impl Iterator<Item = (i64, &Lease)> {
+        self.leases.range(id..).map(|(id, lease)| (*id, lease))
     }
 
     pub(super) fn keys_of(&self, lease: i64) -> impl Iterator<Item = Bytes> {
@@ -243,8 +244,11 @@ impl Store {
         self.totals.lease_count += u64::from(lease.is_some());
         self.totals.lease_count -= u64::from(was_there);
         match lease {
-            Some(lease) => self.tree.insert(keys::lease(id), lease.encode().into()),
-            None if was_there => self.tree.remove(keys::lease(id)),
+            Some(lease) => {
+                self.leases.insert_mut(id, lease.clone());
+                self.tree.insert(keys::lease(id), lease.encode().into());
+            }
+            None if self.leases.remove_mut(&id) => self.tree.remove(keys::lease(id)),
             None => {}
         }
     }

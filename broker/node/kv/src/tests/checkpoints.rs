@@ -234,18 +234,22 @@ fn checkpoint_is_invalid_for_another_log_or_one_compacted_beyond_it() {
 }
 
 #[test]
-fn cold_store_handles_requests_on_another_thread() {
+fn cold_store_handles_requests_and_timers_without_a_read_on_the_shard() {
     let mut hosted = Hosted::new();
+    hosted.ask(LeaseGrantRequest { id: 1, ttl: 600 });
     hosted.fill();
     (0..3).for_each(|_| hosted.turn());
+    hosted.restart();
     let storage = hosted.cluster.node(1).storage.clone();
     storage.set_resident(false);
     hosted.cluster.node(1).with(|it, effects| hosted.host.keep_short(it, effects).unwrap());
     (0..2).for_each(|_| hosted.turn());
 
     let operations = storage.operation_count();
-    let outcomes =
-        [put("key/1", 40, 0).into(), RangeRequest::from(KeyRange::ALL).into()].map(|ask| {
+    hosted.host.service_mut().handle_tick(Now::default());
+    let lease = LeaseTimeToLiveRequest { id: 1, keys: false }.into();
+    let outcomes = [put("key/1", 40, 0).into(), RangeRequest::from(KeyRange::ALL).into(), lease]
+        .map(|ask| {
             let (reply, outcome) = Reply::channel();
             hosted.host.service_mut().handle(KvRequest { ask, reply }, Now::default());
             outcome
@@ -257,5 +261,11 @@ fn cold_store_handles_requests_on_another_thread() {
     assert_eq!(storage.operation_count(), operations, "the shard has read nothing");
     (0..5).for_each(|_| hosted.turn());
     let answers = outcomes.map(|it| it.try_recv().unwrap().into_answer());
-    assert!(matches!(answers, [Answer::Put(_), Answer::Range(_)]), "{answers:?}");
+    assert!(
+        matches!(
+            answers,
+            [Answer::Put(_), Answer::Range(_), Answer::Lease(LeaseResponse { ttl: 600, .. })]
+        ),
+        "{answers:?}"
+    );
 }

@@ -143,7 +143,7 @@ impl Table {
     /// A block's entries from a key on.
     fn block(&self, number: usize, from: &[u8]) -> io::Result<Bytes> {
         let Some(block) = self.footer.blocks.get(number) else { return Ok(Bytes::new()) };
-        // Lease timers read here on the shard, and so do requests until the tree is found cold.
+        // Requests read here on the shard while the tree was in the page cache at its last check.
         let _exception = synod_log::waiting::allow();
         let bytes = read(&*self.file, block.position, block.size)?;
         if u64::from(crc32fast::hash(&bytes)) != block.checksum {
