@@ -21,12 +21,11 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use self::direct::Direct;
-use crate::descriptors;
 use crate::error::{LockError, is_resource_exhausted};
-use crate::mmap;
 use crate::storage::{
     Access, Entry, EntryKind, File, Lock, Stay, Storage, ZEROS, check_same_dir, invalid,
 };
+use crate::{descriptors, mmap, waiting};
 
 /// Bytes read at a time where a range cannot be brought into memory by its mapping.
 const LOAD_SIZE: usize = 128 * 1024;
@@ -112,6 +111,7 @@ impl Storage for OsStorage {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
+        waiting::assert_allowed("a sync");
         fs::File::open(path)?.sync_all().map_err(io::Error::other)
     }
 
@@ -365,6 +365,7 @@ impl File for OsFile {
     }
 
     fn sync(&self) -> io::Result<()> {
+        waiting::assert_allowed("a sync");
         self.refuse_if_failed()?;
         // A full disk during a sync has lost pages that counted as written, so it is fatal too.
         self.file.sync_data().map_err(|error| {
@@ -374,6 +375,7 @@ impl File for OsFile {
     }
 
     fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
+        waiting::assert_checked();
         self.check_range(&range)?;
         if !self.is_corrupt.load(Ordering::Acquire) && !self.is_brief.load(Ordering::Acquire) {
             if let Some(bytes) = self.mapped(&range) {
@@ -397,6 +399,7 @@ impl File for OsFile {
     }
 
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
+        waiting::assert_checked();
         self.check_range(&(position..position.saturating_add(buffer.len() as u64)))?;
         self.file.read_exact_at(buffer, position)
     }
@@ -412,6 +415,7 @@ impl File for OsFile {
     }
 
     fn load(&self, range: Range<u64>) -> io::Result<()> {
+        waiting::assert_allowed("a cold read");
         if mmap::populate(&self.read(range.clone())?) {
             return Ok(());
         }

@@ -323,6 +323,7 @@ impl LogView {
 
     /// Whether [`LogView::read`] with these arguments would most likely not wait for the device.
     pub fn is_resident(&self, from: u64, max_size: usize) -> bool {
+        crate::waiting::note_cache_check();
         let segments = self.shared.segments();
         let Some(first) = segments_from(&segments, from).next() else { return true };
         if !first.index.is_resident(from) {

@@ -117,7 +117,11 @@ async fn serve_connections(
     let mut arrived = Vec::new();
     while accepted.recv_many(&mut arrived, ACCEPTED_TURN).await > 0 {
         for accepted in arrived.drain(..) {
-            let serve = Box::pin(clients::serve(accepted, timer.broker.clone()));
+            let mut connection = Box::pin(clients::serve(accepted, timer.broker.clone()));
+            let serve = poll_fn(move |cx| {
+                let _check = cfg!(debug_assertions).then(synod_log::waiting::forbid);
+                connection.as_mut().poll(cx)
+            });
             tracker.spawn_local(timer.clone().run(serve));
         }
         tokio::task::yield_now().await;
