@@ -9,6 +9,9 @@ pub const ASSIGNORS: [&str; 2] = ["uniform", "range"];
 /// The assignor of share groups.
 pub(super) const SHARE_ASSIGNOR: &str = "simple";
 
+/// Most pairs of a member and a partition in a share group whose members get all partitions.
+const MAX_SHARED_SLOTS: usize = 100_000;
+
 /// Passes over all partitions after which `uniform` accepts what imbalance is left. If all members
 /// have the same subscription, one is enough.
 const BALANCING_PASSES: usize = 16;
@@ -35,7 +38,7 @@ pub(super) struct Subscriber {
 /// The partitions of each member.
 pub(super) fn assign(assignor: &str, input: &Input) -> Vec<Vec<Slot>> {
     match assignor {
-        SHARE_ASSIGNOR => simple(input),
+        SHARE_ASSIGNOR => all_to_all(input).unwrap_or_else(|| simple(input)),
         "range" => range(input),
         _ => uniform(input),
     }
@@ -165,8 +168,19 @@ fn balance(targets: &mut [Vec<Slot>], loads: &mut Loads<'_>) -> bool {
     has_moved
 }
 
-/// For share groups: every partition gets a member, and every member a partition of each of its
-/// topics. If members outnumber partitions, the partitions get equally many members.
+/// For share groups: each member gets all partitions of its topics, so that any free worker can take
+/// any record. `None` if the group is too large for that.
+fn all_to_all(input: &Input) -> Option<Vec<Vec<Slot>>> {
+    let slots = |member: &Subscriber| {
+        let topics = input.subscriptions[member.subscription].iter();
+        topics.flat_map(|topic| (0..input.partition_counts[*topic]).map(|index| (*topic, index)))
+    };
+    let fits = input.members.iter().flat_map(slots).nth(MAX_SHARED_SLOTS).is_none();
+    fits.then(|| input.members.iter().map(|member| slots(member).collect()).collect())
+}
+
+/// For large share groups: every partition gets a member, and every member a partition of each of
+/// its topics. If members outnumber partitions, the partitions get equally many members.
 fn simple(input: &Input) -> Vec<Vec<Slot>> {
     let mut previous: BTreeMap<(usize, usize), Vec<i32>> = BTreeMap::new();
     for (member, subscriber) in input.members.iter().enumerate() {
@@ -275,7 +289,10 @@ mod tests {
                 let mut targets = Vec::new();
                 for joined in 1..=masks.len() {
                     let input = input(&counts, &masks[..joined], &targets);
-                    targets = sorted(assign(assignor, &input));
+                    targets = sorted(match assignor {
+                        "simple" => simple(&input),
+                        _ => assign(assignor, &input),
+                    });
                     let subscribers = subscribers(&input, 0..joined);
                     let of_topic = |member: usize, topic| {
                         targets[member].iter().filter(|slot| slot.0 == topic).count()
@@ -334,6 +351,15 @@ mod tests {
                 before = after;
             }
         }
+    }
+
+    #[test]
+    fn share_group_members_get_all_partitions_unless_the_group_is_huge() {
+        let sizes = |count| {
+            let targets = assign(SHARE_ASSIGNOR, &input(&[count, 1], &[1, 3], &[]));
+            Vec::from_iter(targets.iter().map(Vec::len))
+        };
+        assert_eq!((sizes(3), sizes(60_000)), (vec![3, 4], vec![30_000, 30_001]));
     }
 
     #[test]
