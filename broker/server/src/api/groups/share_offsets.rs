@@ -104,7 +104,7 @@ async fn describe_group(
 /// The partitions with a state, without the topics that the client may not describe.
 fn visible_topics(context: &Context, image: &MetadataImage, states: &States) -> Vec<AskedTopic> {
     let mut by_name: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-    for key in states.keys() {
+    for (key, _) in states.iter().filter(|(_, stored)| !stored.is_placeholder()) {
         if let Some(topic) = image.topic_by_id(TopicId::of(*key)) {
             by_name.entry(&topic.name).or_default().push(key.partition.cast_signed());
         }

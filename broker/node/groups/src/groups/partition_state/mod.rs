@@ -8,6 +8,7 @@
 //! * the *epoch*, which is new whenever the state is created or reset;
 //! * the *sequence*, which orders the writes of one round.
 
+mod added;
 mod calls;
 mod record;
 mod reminders;

@@ -60,6 +60,14 @@ pub struct StoredState {
     pub state: Option<PartitionState>,
 }
 
+impl StoredState {
+    /// Whether it only records that the partition existed when the group began to use the topic.
+    #[must_use]
+    pub fn is_placeholder(&self) -> bool {
+        *self == StoredState::default()
+    }
+}
+
 /// A group's state of a partition from now on.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StateRecord {

@@ -1,13 +1,14 @@
 //! Partition state handlers: from the decided state and a request to records and a response.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use synod_cluster::metadata::TopicId;
+use synod_cluster::metadata::{MetadataImage, TopicId};
 use synod_wire::Str;
 
-use super::MAX_STATE_SIZE;
+use super::added::missing_entries;
 use super::record::{PartitionState, StateCounts, StateRecord, StoredState};
 use super::request::{ReadState, StateChange, StateError, StateKey, StateRead, States, WriteState};
+use super::{MAX_STATE_SIZE, is_reserved};
 use crate::groups::config::RECORDS_SIZE;
 use crate::groups::error::GroupError;
 use crate::groups::modern::{GroupType, empty_share_group};
@@ -31,19 +32,27 @@ pub(super) fn read(
     state: &GroupsState,
     ReadState { key, round }: ReadState,
     new_epoch: u64,
+    image: &MetadataImage,
 ) -> Outcome<StateRead, StateError> {
     if !state.group(&key.group).is_none_or(|facts| is_share(facts)) {
         return Err(StateError::WrongGroupType);
     }
-    let (next, is_changed) = match stored(state, &key) {
+    let (mut entries, partition) = (BTreeMap::new(), key.partition_key());
+    if !is_reserved(&key.group) {
+        let states = state.group(&key.group).map(|it| it.partitions.clone()).unwrap_or_default();
+        entries.extend(missing_entries(&states, partition, image, new_epoch));
+    }
+    let known = stored(state, &key).or(entries.get(&partition));
+    let (next, is_changed) = match known.filter(|it| !it.is_placeholder()) {
         Some(known) if known.round > round => return Err(StateError::Fenced),
         Some(known) if known.round == round => (known.clone(), false),
         Some(known) => (StoredState { round, sequence: 0, ..known.clone() }, true),
         None => (StoredState { round, epoch: new_epoch, sequence: 0, state: None }, true),
     };
     let read = StateRead { epoch: next.epoch, sequence: next.sequence, state: next.state.clone() };
-    let record = is_changed.then(|| StateRecord::of(&key.group, key.partition_key(), Some(next)));
-    Ok((record.into_iter().collect(), read))
+    entries.extend(is_changed.then_some((partition, next)));
+    let records = entries.into_iter().map(|(at, it)| StateRecord::of(&key.group, at, Some(it)));
+    Ok((records.collect(), read))
 }
 
 pub(super) fn write(state: &GroupsState, write: WriteState) -> Outcome<(), StateError> {
@@ -70,6 +79,7 @@ pub(super) fn change(
     group: &Str,
     change: StateChange,
     (epoch, now_ms): (u64, i64),
+    image: &MetadataImage,
 ) -> Outcome<States, GroupError> {
     let before = match (state.group(group), &change) {
         (None, StateChange::Reset(_)) => States::default(),
@@ -94,7 +104,12 @@ pub(super) fn change(
             };
             let is_new = state.group(group).is_none();
             let created = is_new.then(|| empty_share_group(group, now_ms));
-            created.into_iter().chain(starts.into_iter().map(reset)).collect()
+            let topics =
+                BTreeSet::from_iter(starts.iter().map(|it| TopicId::of(it.0).partition(0)));
+            let missing =
+                topics.into_iter().flat_map(|it| missing_entries(&before, it, image, epoch));
+            let missing = missing.map(|(at, it)| StateRecord::of(group, at, Some(it)));
+            created.into_iter().chain(missing).chain(starts.into_iter().map(reset)).collect()
         }
         StateChange::Delete(topics) => {
             let topics = BTreeSet::from_iter(topics);

@@ -16,7 +16,8 @@ impl Coordinator {
             }
             StateRequest::Read(read, reply) => {
                 let (group, epoch) = (read.key.group.clone(), self.new_state_epoch());
-                self.update(group, reply, move |state| rules::read(state, read, epoch));
+                let image = self.modern.image.clone();
+                self.update(group, reply, move |state| rules::read(state, read, epoch, &image));
             }
             StateRequest::Write(write, reply) => {
                 let group = write.key.group.clone();
@@ -34,7 +35,8 @@ impl Coordinator {
             }
             StateRequest::Change(group, change, reply) => {
                 let (id, stamp) = (group.clone(), (self.new_state_epoch(), self.context.stamp_ms));
-                self.update(group, reply, move |state| rules::change(state, &id, change, stamp));
+                let image = self.modern.image.clone();
+                self.update(group, reply, move |it| rules::change(it, &id, change, stamp, &image));
             }
         }
     }
