@@ -17,9 +17,18 @@ pub const MILLISECOND: Duration = Duration::from_millis(1);
 pub const SECOND: Duration = Duration::from_secs(1);
 
 /// Parses one or more numbers with the units `ms`, `s`, `m` or `min`, `h`, `d` and `w`, or a single
-/// number of `bare_unit`. A number may have a fraction, and underscores between its digits.
+/// number of `bare_unit`. A number may have a fraction, and underscores between its digits. Go's
+/// smaller units and ISO 8601 durations such as `PT1H30M` are accepted too.
 pub fn parse_duration(text: &str, bare_unit: Duration) -> Option<Duration> {
     let mut rest = text.trim();
+    if let Some(iso) = rest.strip_prefix('P') {
+        // Before the `T`, an `M` is a month, which has no fixed length.
+        let (days, time) = iso.split_once('T').unwrap_or((iso, ""));
+        let is_valid = (days.is_empty() || days.ends_with(['D', 'W']) && !days.contains('M'))
+            && iso.ends_with(char::is_alphabetic);
+        return parse_duration(&[days, time].concat().to_lowercase(), bare_unit)
+            .filter(|_| is_valid);
+    }
     if !rest.ends_with(char::is_alphabetic) {
         return scaled(rest, bare_unit);
     }
@@ -41,6 +50,8 @@ pub fn parse_whole(text: &str, unit: Duration) -> Option<u64> {
 
 fn unit(name: &str) -> Option<Duration> {
     Some(match name {
+        "ns" => Duration::from_nanos(1),
+        "us" | "µs" => Duration::from_micros(1),
         "ms" => MILLISECOND,
         "s" => SECOND,
         "m" | "min" => 60 * SECOND,

@@ -8,7 +8,7 @@
 //! assert_eq!(parse_time("1000000000000"), Some(1_000_000_000_000));
 //! ```
 
-use crate::duration::{MILLISECOND, parse_whole};
+use crate::duration::{MILLISECOND, parse_duration, parse_whole};
 
 /// The topic setting that names the topic to which due records are appended.
 pub const TARGET: &str = "schedule.target";
@@ -28,11 +28,11 @@ const DAY: i64 = 24 * HOUR;
 
 /// The milliseconds of one or more whole numbers with the units `ms`, `s`, `m`, `h`, `d` or `w`.
 pub fn parse_delay(text: &str) -> Option<i64> {
-    // Headers are stored, and every release must read them alike. So they get no further forms.
     let text = text.trim();
     let has_unit = text.ends_with(char::is_alphabetic) || text == "0";
     let is_valid = has_unit && text.bytes().all(|byte| byte.is_ascii_alphanumeric());
-    parse_whole(text, MILLISECOND).filter(|_| is_valid)?.try_into().ok()
+    let is_newer = text.starts_with('P') || text.contains("us") || text.contains("ns");
+    parse_whole(text, MILLISECOND).filter(|_| is_valid && !is_newer)?.try_into().ok()
 }
 
 /// The Unix time in milliseconds of a number of milliseconds, or of an ISO 8601 date and time with
@@ -51,6 +51,50 @@ pub fn parse_time(text: &str) -> Option<i64> {
         _ => return None,
     };
     Some(days_since_1970(date)? * DAY + time_of_day(time)? - offset)
+}
+
+/// As [`parse_delay`], with the forms that brokers accept from cluster version 8: fractions, which
+/// are rounded up, ISO 8601 (`PT30S`), and negative durations, which count as zero.
+///
+/// ```
+/// assert_eq!(synod_wire::schedule::parse_any_delay("PT1M0.5S"), Some(60_500));
+/// ```
+pub fn parse_any_delay(text: &str) -> Option<i64> {
+    parse_delay(text).or_else(|| {
+        let text = text.trim();
+        // Java prints a sign before each number, as in `PT-1M-30S`.
+        let is_negative = text.trim_start_matches(['P', 'T']).starts_with('-');
+        let magnitude = if is_negative { &text.replace('-', "") } else { text };
+        let duration = parse_duration(magnitude, MILLISECOND);
+        let nanos = duration.filter(|_| text.ends_with(char::is_alphabetic))?.as_nanos();
+        if is_negative { Some(0) } else { nanos.div_ceil(1_000_000).try_into().ok() }
+    })
+}
+
+/// As [`parse_time`], with the forms that brokers accept from cluster version 8: milliseconds with
+/// a fraction, a space before the offset, `UTC` for `Z`, and the name of a zone after the offset.
+///
+/// ```
+/// use synod_wire::schedule::parse_any_time;
+///
+/// assert_eq!(parse_any_time("1970-01-01T01:00+01:00[Europe/Paris]"), Some(0));
+/// ```
+pub fn parse_any_time(text: &str) -> Option<i64> {
+    parse_time(text).or_else(|| {
+        let text = text.trim();
+        if let Some((whole, fraction)) = text.split_once('.')
+            && let Some((whole, fraction)) = number(whole).zip(number(fraction))
+        {
+            return whole.checked_add((fraction > 0).into());
+        }
+        let unnamed = text.strip_suffix(']').and_then(|it| it.split_once('['));
+        let text = unnamed.map_or(text, |(time, _)| time);
+        match text.splitn(4, ' ').collect::<Vec<_>>()[..] {
+            [date, time, "UTC"] => parse_time(&format!("{date} {time}Z")),
+            [date, time, offset, ..] => parse_time(&format!("{date} {time}{offset}")),
+            _ => parse_time(text),
+        }
+    })
 }
 
 /// `YYYY-MM-DD` or `YYYYMMDD`.
@@ -107,6 +151,37 @@ mod tests {
         for text in ["", "30", "s", "-1s", "+1s", "1.5h", "1h30", "1y", "9223372036854775807s", "é"]
         {
             assert_eq!(parse_delay(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn forms_that_standard_libraries_print_are_accepted() {
+        for (text, ms) in [
+            ("PT30S", 30_000),
+            ("P1DT2H", 93_600_000),
+            ("PT-1M-30S", 0),
+            ("59.999s", 59_999),
+            ("1m0.0001s", 60_001),
+            ("250µs", 1),
+            ("-1s", 0),
+        ] {
+            assert_eq!(parse_any_delay(text), Some(ms), "{text}");
+        }
+        for text in ["", "30", "-30", "P", "PT", "P1M", "P1Y", "PT30", "1h-1m", "-", "é"] {
+            assert_eq!(parse_any_delay(text), None, "{text}");
+        }
+        for text in [
+            "2001-09-09T03:46:40+02:00[Europe/Paris]",
+            "2001-09-09 03:46:40 +0200",
+            "2001-09-09 03:46:40 +0200 CEST m=+0.1",
+            "2001-09-09 01:46:40 UTC",
+            "1000000000000.0",
+            "999999999999.25",
+        ] {
+            assert_eq!(parse_any_time(text), Some(1_000_000_000_000), "{text}");
+        }
+        for text in ["2001-09-09T03:46:40[Europe/Paris]", "2001-09-09 03:46:40 CEST", "1.", "]"] {
+            assert_eq!(parse_any_time(text), None, "{text}");
         }
     }
 
