@@ -21,11 +21,13 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use self::direct::Direct;
+use crate::descriptors;
 use crate::error::{LockError, is_resource_exhausted};
+use crate::mmap;
 use crate::storage::{
     Access, Entry, EntryKind, File, Lock, Stay, Storage, ZEROS, check_same_dir, invalid,
 };
-use crate::{descriptors, mmap, waiting};
+use crate::waiting;
 
 /// Bytes read at a time where a range cannot be brought into memory by its mapping.
 const LOAD_SIZE: usize = 128 * 1024;

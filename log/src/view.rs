@@ -258,6 +258,13 @@ impl LogView {
         self.shared.epochs().end_of(leader_epoch, self.start(), end)
     }
 
+    /// The end of the records that the leader of an epoch can have had. A position that it stored
+    /// lies beyond this only if an unsafe recovery has shortened the log since.
+    pub fn end_as_of(&self, leader_epoch: u32) -> u64 {
+        let found = self.epoch_end_offset(leader_epoch.try_into().unwrap_or(i32::MAX), self.end());
+        found.map_or(self.end(), |(_, end)| end)
+    }
+
     /// Reads whole batches below `end`, beginning with the one that contains `from`, as many as
     /// `max_size` bytes hold; with `min_one` at least one, however large. Nothing if `from` is
     /// `end`.

@@ -65,6 +65,8 @@ pub mod deleted_topics;
 pub mod duration;
 pub mod field;
 pub mod health;
+#[doc(hidden)]
+pub mod jobs;
 pub mod messages;
 pub mod mirror;
 pub mod modern_groups;
