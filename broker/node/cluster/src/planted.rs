@@ -46,7 +46,7 @@ pub enum PlantedBug {
     ReopenedWithOldJournal,
     /// A share group's acknowledgement is confirmed before it is durable.
     AckConfirmedEarly,
-    /// A share partition delivers records without asking a quorum whether it still leads.
+    /// A share partition delivers records before their locks are durable.
     DeliveryUnconfirmed,
     /// The end of one member's session releases the records of all members.
     AllLocksReleased,
@@ -54,8 +54,12 @@ pub enum PlantedBug {
     LocksStoredAsFinished,
     /// A record is finished although its dead letter could not be appended.
     DeadLetterDropped,
-    /// The next record of a key is delivered before the end of its predecessor is durable.
-    KeyUnblockedEarly,
+    /// A new leader makes locked records available.
+    LocksForgotten,
+    /// The receipt of an earlier delivery is accepted.
+    StaleReceiptAccepted,
+    /// A new leader does not read the deduplication ids in its log.
+    DeduplicationIdsForgotten,
     /// A released record lets the next record of its key pass.
     ReleaseUnblocksKey,
     /// A released record is available at once.
@@ -236,13 +240,15 @@ impl PlantedBug {
 
     /// Those that show only with share groups.
     #[cfg(any(test, feature = "simulator"))]
-    pub const OF_QUEUES: [PlantedBug; 9] = [
+    pub const OF_QUEUES: [PlantedBug; 11] = [
         PlantedBug::AckConfirmedEarly,
         PlantedBug::DeliveryUnconfirmed,
         PlantedBug::AllLocksReleased,
         PlantedBug::LocksStoredAsFinished,
         PlantedBug::DeadLetterDropped,
-        PlantedBug::KeyUnblockedEarly,
+        PlantedBug::LocksForgotten,
+        PlantedBug::StaleReceiptAccepted,
+        PlantedBug::DeduplicationIdsForgotten,
         PlantedBug::ReleaseUnblocksKey,
         PlantedBug::BackoffIgnored,
         PlantedBug::AbortedJobDelivered,

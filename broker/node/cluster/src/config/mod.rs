@@ -5,8 +5,13 @@ mod kv;
 mod memory;
 mod protection;
 mod security;
+mod sqs;
 mod transactions;
 mod units;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
 
 pub use groups::GroupConfig;
 pub use kv::KvConfig;
@@ -15,17 +20,13 @@ pub use security::{
     AclConfig, AuditConfig, ConsoleConfig, HttpConfig, ListenerConfig, OAuthConfig, PeersConfig,
     SaslConfig, TlsConfig,
 };
+pub use sqs::SqsConfig;
+use synod_wire::security::Protocol;
 pub use transactions::TransactionConfig;
 pub use units::{
     ByteSize, ClientAuth, Cluster, HostPort, LogFormat, LogLevel, NotAValue, PeerTls,
     ReplicaSelector, Seed, Voter, parse_duration, show_duration,
 };
-
-use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::time::Duration;
-
-use synod_wire::security::Protocol;
 
 /// Everything an operator can set.
 ///
@@ -50,6 +51,9 @@ pub struct Config {
     pub http_listen: HostPort,
     /// Where etcd's clients connect. `None`: nowhere.
     pub kv_listen: Option<HostPort>,
+    /// Where the SQS API is served. `None`: nowhere.
+    pub sqs_listen: Option<HostPort>,
+    pub sqs: SqsConfig,
     /// The brokers that found the cluster, identical on each; any other broker joins through them.
     /// `None`: this broker alone.
     pub cluster: Option<Cluster>,
@@ -183,6 +187,8 @@ impl Default for Config {
             peer_listen: HostPort::loopback(9192),
             http_listen: HostPort::loopback(9644),
             kv_listen: None,
+            sqs_listen: None,
+            sqs: SqsConfig::default(),
             cluster: None,
             join: None,
             join_fallbacks: Vec::new(),
@@ -400,6 +406,9 @@ impl Config {
         }
         if self.http.tls && self.tls.certificate.is_none() {
             problems.push(("http.tls", "false, unless tls.certificate is set".into()));
+        }
+        if self.sqs.tls && self.tls.certificate.is_none() {
+            problems.push(("sqs.tls", "false, unless tls.certificate is set".into()));
         }
         problems.extend(self.check_console());
         problems.extend(self.check_kv().map(|lacks| ("kv_listen", lacks.into())));

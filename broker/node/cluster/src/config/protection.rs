@@ -64,7 +64,15 @@ impl Config {
             enforces: [self.http.tls, self.http.token_file.is_some()],
             settings: "http.tls and http.token_file",
         };
-        kafka.chain(kv).chain([peer, http]).collect()
+        let mut ports: Vec<_> = kafka.chain(kv).chain([peer, http]).collect();
+        let authenticates = ports.iter().any(|it| it.enforces[1]) && !self.console.allow_anonymous;
+        ports.extend(self.sqs_listen.clone().map(|address| Port {
+            name: "the SQS port".into(),
+            address,
+            enforces: [self.sqs.tls, authenticates],
+            settings: "sqs.tls and console.allow_anonymous",
+        }));
+        ports
     }
 }
 

@@ -62,7 +62,21 @@ fn changes_of(security: &SecurityImage, item: &SecurityItem) -> Result<Vec<Chang
                 let message = "The user has no such credential.";
                 return Err(AdminError::new(AdminErrorKind::UnknownCredential, message));
             }
-            Ok(new)
+            let revoked = revoked_keys(security, &new);
+            Ok([new, revoked].concat())
         }
     }
+}
+
+/// Deletes the access keys of the users whose last password these changes remove.
+fn revoked_keys(security: &SecurityImage, changes: &[Change]) -> Vec<Change> {
+    let removes = changes.iter().any(|it| matches!(it, Change::CredentialRemoved { .. }));
+    if !removes || security.access_keys.is_empty() {
+        return Vec::new();
+    }
+    let mut after = security.clone();
+    changes.iter().for_each(|change| after.apply(change));
+    let is_deleted = |user| security.users.contains_key(user) && !after.users.contains_key(user);
+    let keys = security.access_keys.iter().filter(|(_, key)| is_deleted(&key.user));
+    keys.map(|(id, _)| Change::AccessKeySet { id: id.clone(), key: None }).collect()
 }

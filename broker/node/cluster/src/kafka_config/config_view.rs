@@ -5,15 +5,14 @@
 
 use std::collections::BTreeMap;
 
-use super::{
-    config_key::{ConfigKey, ConfigType, Synonym},
-    dynamic_config_table::{changeable_keys, configured},
-    topic_config_table::{TOPIC_KEYS, check_together, topic_key},
-};
+use super::config_key::{ConfigKey, ConfigType, Synonym};
+use super::dynamic_config_table::{changeable_keys, configured};
+use super::topic_config_table::{TOPIC_KEYS, check_together, topic_key};
 use crate::config::Config;
-use crate::metadata::{
-    BrokerId, MetadataImage, TopicImage, error::AdminError, image::ConfigMap, record::ConfigScope,
-};
+use crate::metadata::error::AdminError;
+use crate::metadata::image::ConfigMap;
+use crate::metadata::record::ConfigScope;
+use crate::metadata::{BrokerId, MetadataImage, TopicImage};
 
 /// Where a value was set, widest last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -382,6 +381,7 @@ mod tests {
             is_internal: false,
             fence_lock: None,
             schedule_target: None,
+            has_all_time_forms: image.has_level(crate::metadata::JOB_LEVEL),
             delete: true,
             compact: true,
             compression: Some(synod_wire::batch::Compression::Zstd),

@@ -1,8 +1,8 @@
 //! The table of group configs, and the broker settings that give them their defaults and bounds.
 
-use super::config_key::{ConfigKey, ConfigType, Effect, MAX, Rule, Synonym};
-
 use ConfigType::{Boolean, Int, String};
+
+use super::config_key::{ConfigKey, ConfigType, Effect, MAX, Rule, Synonym};
 
 /// The group config that names the dead-letter topic.
 pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
@@ -98,14 +98,15 @@ pub static BOUNDED: &[BoundedKey] = &[
         "A member with group.protocol=consumer is removed after this long without a heartbeat."),
     bounded!("share." "assignment.interval.ms" = "1000" in "0"..="15000", NOT_NEGATIVE,
         "The minimum time between two computations of a share group's assignment."),
-    bounded!("share." "delivery.count.limit" = "5" in "2"..="10", Rule::Range(1, 32_767),
-        "The maximum number of deliveries of a record. After the last one it is a dead letter."),
+    bounded!("share." "delivery.count.limit" = "5" in "1"..="32767", Rule::Range(1, 32_767),
+        "The maximum number of deliveries of a record. After the last one it is a dead letter. \
+         32767 means no limit."),
     bounded!("share." "heartbeat.interval.ms" = "5000" in "5000"..="15000", POSITIVE,
         "The interval between the heartbeats of a share group's member."),
     bounded!("share." "partition.max.record.locks" = "2000" in "100"..="4000",
         Rule::Range(1, 10_000),
         "The maximum number of records of one partition that are in flight at once."),
-    bounded!("share." "record.lock.duration.ms" = "30000" in "15000"..="60000", POSITIVE,
+    bounded!("share." "record.lock.duration.ms" = "30000" in "1"..="43200000", POSITIVE,
         "How long a member may hold a record before the record is delivered again."),
     bounded!("share." "session.timeout.ms" = "45000" in "45000"..="60000", POSITIVE,
         "A share group's member is removed after this long without a heartbeat."),
@@ -127,6 +128,15 @@ static UNBOUNDED: &[ConfigKey] = &[
         Rule::Any,
         "The topic for records that are rejected or reach the delivery limit. It needs \
          errors.deadletterqueue.group.enable=true. If empty, such records are skipped.",
+    ),
+    key(
+        "share.acquire.mode",
+        String,
+        "batch_optimized",
+        Rule::OneOf(&["batch_optimized", "record_limit"]),
+        "With record_limit, no fetch gets more records than it requests, a request for 500 or \
+         more is reduced to what workers finish in time, and a late acknowledgement counts if no \
+         other worker has the record. Kafka does not have this group config.",
     ),
     key(
         "share.auto.offset.reset",
@@ -152,6 +162,14 @@ static UNBOUNDED: &[ConfigKey] = &[
          not have this config.",
     ),
     key(
+        "share.record.max.age.ms",
+        Int,
+        "0",
+        NOT_NEGATIVE,
+        "Records with an older timestamp are not delivered, and count as expired. 0 means no \
+         limit. Kafka does not have this config.",
+    ),
+    key(
         "share.renew.acknowledge.enable",
         Boolean,
         "true",
@@ -174,6 +192,21 @@ static UNBOUNDED: &[ConfigKey] = &[
         "The delay before a released record is delivered again. It doubles with each delivery. \
          Kafka does not have this config.",
     ),
+    key(
+        "sqs.attributes",
+        String,
+        "",
+        Rule::Any,
+        "The queue attributes that only the SQS API uses, as a JSON object. Kafka does not have \
+         this config.",
+    ),
+    key(
+        "sqs.tags",
+        String,
+        "",
+        Rule::Any,
+        "The queue's tags in the SQS API, as a JSON object. Kafka does not have this config.",
+    ),
 ];
 
 /// The broker settings about groups that no group can override.
@@ -181,7 +214,7 @@ pub static BROKER_ONLY: &[ConfigKey] = &[
     key(
         DEAD_LETTER_PREFIX,
         String,
-        "dlq.",
+        "",
         Rule::Any,
         "The prefix that the name of a dead-letter topic must have when a group config sets it.",
     ),

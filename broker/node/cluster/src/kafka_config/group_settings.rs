@@ -49,6 +49,10 @@ pub struct ShareSettings {
     pub delivery_count_limit: u16,
     /// The most records of one partition that are in flight.
     pub max_record_locks: usize,
+    /// `share.acquire.mode=record_limit`.
+    pub has_record_limit: bool,
+    /// Older records are skipped; 0: none.
+    pub max_age_ms: u64,
     pub offset_reset: OffsetReset,
     pub read_committed: bool,
     pub renew_enabled: bool,
@@ -150,6 +154,8 @@ impl Values<'_> {
             delivery_count_limit: u16::try_from(self.bounded("share.delivery.count.limit"))
                 .unwrap_or(u16::MAX),
             max_record_locks: self.bounded("share.partition.max.record.locks") as usize,
+            has_record_limit: self.text("share.acquire.mode") == "record_limit",
+            max_age_ms: self.parsed("share.record.max.age.ms"),
             offset_reset: OffsetReset::parse(self.text("share.auto.offset.reset"))
                 .unwrap_or(OffsetReset::Latest),
             read_committed: self.text("share.isolation.level") == "read_committed",

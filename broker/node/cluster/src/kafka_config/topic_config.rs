@@ -6,10 +6,12 @@ use std::time::Duration;
 use synod_wire::batch::Compression;
 use synod_wire::mirror::MirrorState;
 
+use super::config_key::list_items;
+use super::config_view::ConfigView;
+use super::topic_config_table::topic_key;
 use crate::limits::{COMPACTION_STEP_SIZE, INTERNAL_SEGMENT_SIZE};
-
-use super::{config_key::list_items, config_view::ConfigView, topic_config_table::topic_key};
-use crate::metadata::{TopicImage, internal_topics::is_internal};
+use crate::metadata::internal_topics::is_internal;
+use crate::metadata::{JOB_LEVEL, TopicImage};
 
 /// The values in force for one topic on one broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,6 +55,8 @@ pub struct TopicConfig {
     pub fence_lock: Option<Arc<str>>,
     /// The topic to which records are appended when they are due.
     pub schedule_target: Option<Arc<str>>,
+    /// Whether the cluster version allows every form of a time in the scheduling headers.
+    pub has_all_time_forms: bool,
     /// Set while only a mirror may append.
     pub mirror: Option<MirrorState>,
     /// How fast this broker feeds new replicas.
@@ -146,6 +150,7 @@ impl TopicConfig {
             ),
             fence_lock: Some(text("fence.lock")).filter(|it| !it.is_empty()).map(Arc::from),
             schedule_target: schedule_target.map(Arc::from),
+            has_all_time_forms: view.image.has_level(JOB_LEVEL),
             mirror: topic.mirror_state(),
             giving: rate(
                 "leader.replication.throttled.replicas",

@@ -24,7 +24,7 @@ pub use internal_topics::{KV_TOPIC, is_internal};
 pub use membership::Membership;
 pub use names::{METADATA_TOPIC, learn as learn_names, named, named_all, note as note_name};
 pub use record::{
-    GROWTH_LEVEL, LEVEL, MIRROR_LEVEL, MetadataRecord, QUEUE_LEVEL, TRANSACTION_LEVEL,
+    GROWTH_LEVEL, JOB_LEVEL, LEVEL, MIRROR_LEVEL, MetadataRecord, QUEUE_LEVEL, TRANSACTION_LEVEL,
 };
 pub use replica_change::ReplicaChange;
 pub use topic_map::TopicMap;

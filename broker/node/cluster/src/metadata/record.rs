@@ -284,6 +284,9 @@ pub const UNDELETE_LEVEL: u16 = 8;
 /// The level from which brokers report their clocks and the state of their disks to each other.
 pub const STATUS_LEVEL: u16 = 8;
 
+/// The level from which queues have durable locks and receipts, and users have access keys.
+pub const JOB_LEVEL: u16 = 8;
+
 /// The cluster without its topics, as a snapshot has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSnapshot {

@@ -9,11 +9,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-use synod_wire::security::{Acl, ScramCredential, ScramMechanism};
-
 pub use acls::{Access, AclFilter, Acls, Decision, PatternFilter};
 pub use quotas::{Entity, Named, Quota, QuotaKey, Quotas, TokenBucket};
+use serde::{Deserialize, Serialize};
+use synod_wire::security::{Acl, ScramCredential, ScramMechanism};
 
 /// The target of the events of the audit log.
 pub const AUDIT: &str = "audit";
@@ -24,6 +23,8 @@ pub struct SecurityImage {
     pub acls: Arc<Acls>,
     pub users: Arc<BTreeMap<Arc<str>, Credentials>>,
     pub quotas: Arc<Quotas>,
+    /// By their ids.
+    pub access_keys: Arc<BTreeMap<Arc<str>, AccessKey>>,
     /// From this all brokers make up the same salt for a user who does not exist.
     pub secret: Option<Secret>,
     /// Estimated memory of the ACLs, users and quotas, in bytes.
@@ -36,7 +37,22 @@ const ENTRY_SIZE: usize = 1024;
 /// What checks one user's password; never empty.
 pub type Credentials = BTreeMap<ScramMechanism, Arc<ScramCredential>>;
 
-/// Random bytes that no client and no log line sees.
+/// Signs a user's requests to the SQS API. Verifying a signature needs the secret itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccessKey {
+    pub user: Arc<str>,
+    pub secret: Secret,
+    pub created_ms: i64,
+}
+
+impl AccessKey {
+    /// The secret as its user has it.
+    pub fn secret_text(&self) -> String {
+        format!("{:032x}", u128::from_be_bytes(self.secret.0))
+    }
+}
+
+/// Random bytes that no log line shows.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Secret(pub [u8; 16]);
 
@@ -52,10 +68,25 @@ impl fmt::Debug for Secret {
 pub enum Change {
     AclAdded(Acl),
     AclRemoved(Acl),
-    CredentialSet { user: Arc<str>, credential: Arc<ScramCredential> },
-    CredentialRemoved { user: Arc<str>, mechanism: ScramMechanism },
-    QuotaSet { entity: Entity, key: QuotaKey, quota: Option<Quota> },
+    CredentialSet {
+        user: Arc<str>,
+        credential: Arc<ScramCredential>,
+    },
+    CredentialRemoved {
+        user: Arc<str>,
+        mechanism: ScramMechanism,
+    },
+    QuotaSet {
+        entity: Entity,
+        key: QuotaKey,
+        quota: Option<Quota>,
+    },
     SecretSet(Secret),
+    /// From cluster version 8.
+    AccessKeySet {
+        id: Arc<str>,
+        key: Option<AccessKey>,
+    },
 }
 
 impl SecurityImage {
@@ -80,6 +111,7 @@ impl SecurityImage {
             }
             Change::QuotaSet { entity, key, quota } => self.quotas.of(entity, *key) == *quota,
             Change::SecretSet(secret) => self.secret == Some(*secret),
+            Change::AccessKeySet { id, key } => self.access_keys.get(id) == key.as_ref(),
         }
     }
 
@@ -116,6 +148,10 @@ impl SecurityImage {
                 (i64::from(quota.is_some()) - i64::from(old.is_some())) * entry(names.sum())
             }
             Change::SecretSet(_) => 0,
+            Change::AccessKeySet { id, key } => {
+                let size = |it: Option<&AccessKey>| it.map_or(0, |it| entry(it.user.len()));
+                size(key.as_ref()) - size(self.access_keys.get(id))
+            }
         }
     }
 
@@ -143,6 +179,11 @@ impl SecurityImage {
                 Arc::make_mut(&mut self.quotas).set(entity, *key, *quota);
             }
             Change::SecretSet(secret) => self.secret = Some(*secret),
+            Change::AccessKeySet { id, key } => {
+                let keys = Arc::make_mut(&mut self.access_keys);
+                keys.remove(id);
+                keys.extend(key.clone().map(|key| (id.clone(), key)));
+            }
         }
     }
 
@@ -160,7 +201,11 @@ impl SecurityImage {
                 quota: Some(quota),
             })
         });
-        acls.chain(users).chain(quotas).chain(self.secret.map(Change::SecretSet)).collect()
+        let keys = self.access_keys.iter();
+        let keys =
+            keys.map(|(id, key)| Change::AccessKeySet { id: id.clone(), key: Some(key.clone()) });
+        let secret = self.secret.map(Change::SecretSet);
+        acls.chain(users).chain(quotas).chain(keys).chain(secret).collect()
     }
 }
 
@@ -183,6 +228,10 @@ impl fmt::Display for Change {
                 write!(f, "quota {} removed: {entity}", key.name())
             }
             Change::SecretSet(_) => f.write_str("secret set"),
+            Change::AccessKeySet { id, key: Some(key) } => {
+                write!(f, "access key {id} created: {}", key.user)
+            }
+            Change::AccessKeySet { id, key: None } => write!(f, "access key {id} deleted"),
         }
     }
 }

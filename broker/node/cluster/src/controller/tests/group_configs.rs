@@ -58,18 +58,20 @@ fn invalid_group_configs_change_nothing() {
     let mut cluster = upgraded();
     for bad in [
         ("nope", "1"),
-        (LOCK, "14999"),
-        (LOCK, "60001"),
+        (LOCK, "0"),
+        (LOCK, "43200001"),
         (LOCK, "soon"),
         ("share.ordering", "value"),
         ("share.retry.backoff.ms", "-1"),
         ("share.auto.offset.reset", "by_duration:1h"),
-        (DEAD_LETTERS, "orders"),
+        (DEAD_LETTERS, "__orders"),
         (DEAD_LETTERS, "dlq.a b"),
     ] {
         let outcome = cluster.set(group("g"), &[("share.delivery.count.limit", "3"), bad]);
         assert_eq!(outcome, Some(InvalidConfig), "{bad:?}");
     }
+    cluster.set(ConfigResource::AllBrokers, &[("errors.deadletterqueue.topic.name.prefix", "d.")]);
+    assert_eq!(cluster.set(group("g"), &[(DEAD_LETTERS, "orders")]), Some(InvalidConfig));
     assert_eq!(cluster.set(group(""), &[(LOCK, "20000")]), Some(InvalidRequest));
     cluster.set(ConfigResource::AllBrokers, &[("group.share.min.session.timeout.ms", "1")]);
     let shorter_than_heartbeat = [("share.session.timeout.ms", "5000")];

@@ -168,8 +168,8 @@ fn balance(targets: &mut [Vec<Slot>], loads: &mut Loads<'_>) -> bool {
     has_moved
 }
 
-/// For share groups: each member gets all partitions of its topics, so that any free worker can take
-/// any record. `None` if the group is too large for that.
+/// For share groups: each member gets all partitions of its topics, so that any free worker can
+/// take any record. `None` if the group is too large for that.
 fn all_to_all(input: &Input) -> Option<Vec<Vec<Slot>>> {
     let slots = |member: &Subscriber| {
         let topics = input.subscriptions[member.subscription].iter();

@@ -30,7 +30,7 @@ pub(super) use rules::deletions;
 pub const SCHEDULE_GROUP: &str = "\0schedule";
 
 /// The most bytes of [`PartitionState::data`].
-pub const MAX_STATE_SIZE: usize = 512 << 10;
+pub const MAX_STATE_SIZE: usize = 2 << 20;
 
 /// Whether a group id is for the broker's own use.
 #[must_use]

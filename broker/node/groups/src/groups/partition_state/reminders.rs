@@ -1,5 +1,5 @@
-//! Resumes dead-letter writes that a failover interrupted. A new leader does not know which groups
-//! consume its partition, and their workers may be gone, so the coordinator notifies it.
+//! Resumes dead-letter writes and lock timers after a failover. A new leader does not know which
+//! groups consume its partition, and their workers may be gone, so the coordinator notifies it.
 
 use serde::{Deserialize, Serialize};
 use synod_replica::calls::{Caller, Port};
@@ -30,7 +30,7 @@ impl Reminders {
         Reminders { caller: Caller::new(port), next_ms: 0 }
     }
 
-    /// From time to time, calls the leader of each partition that has unwritten dead letters.
+    /// From time to time, calls the leader of each partition with locks or unwritten dead letters.
     pub(in crate::groups) fn send(&mut self, state: &GroupsState, now_ms: u64) {
         if now_ms < self.next_ms {
             return;
@@ -38,7 +38,11 @@ impl Reminders {
         self.next_ms = now_ms + INTERVAL_MS;
         for (group, facts) in state.groups() {
             for (key, stored) in &facts.partitions {
-                if stored.state.as_ref().is_some_and(|it| it.counts.archiving > 0) {
+                if stored
+                    .state
+                    .as_ref()
+                    .is_some_and(|it| it.counts.archiving + it.counts.in_flight > 0)
+                {
                     let call = ResumeDeadLetters { group: group.to_string() };
                     self.caller.calls().notify(ResumeDeadLetters::KIND, *key, call);
                 }
