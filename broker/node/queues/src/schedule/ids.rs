@@ -120,6 +120,12 @@ impl Ids {
         self.size + self.buckets.len() * BUCKET_SIZE
     }
 
+    pub(super) fn get(&self, id: IdHash) -> Option<u64> {
+        let bucket = self.buckets.get(&id.bucket)?;
+        let (page, found) = bucket.find(u64::from_le_bytes(id.rest));
+        found.ok().map(|at| bucket.0[page][at].offset())
+    }
+
     /// Sets or removes an id's offset, and returns the previous one.
     pub(super) fn replace(&mut self, id: IdHash, offset: Option<u64>) -> Option<u64> {
         self.edit(id.bucket, |bucket| {

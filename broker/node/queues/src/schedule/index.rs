@@ -98,6 +98,11 @@ impl Index {
         self.heads.first().map(|head| head.due_ms)
     }
 
+    /// Whether a record with this id is pending.
+    pub(super) fn has(&self, id: IdHash) -> bool {
+        self.ids.get(id).is_some_and(|offset| is_pending(&self.chunks, offset))
+    }
+
     /// Takes in the records of the log up to `end`.
     pub(super) fn extend(&mut self, records: &[Scanned], end: u64) {
         let from = self.end;
@@ -160,18 +165,12 @@ impl Index {
         if *id_count == 0 {
             *ids = Ids::default();
         }
-        let is_pending = |offset: u64| {
-            let number = offset / CHUNK_SPAN;
-            let offset_of = |entry: &Entry| entry.position(number).offset;
-            let has = |it: &Chunk| it.entries.binary_search_by_key(&offset, offset_of).is_ok();
-            chunks.get(&number).is_some_and(has)
-        };
         let mut checked = 0;
         while ids.count() > *id_count + *id_count / 16 {
             if checked >= SWEEP_COUNT {
                 return true;
             }
-            checked += ids.sweep(is_pending);
+            checked += ids.sweep(|offset| is_pending(chunks, offset));
         }
         false
     }
@@ -211,4 +210,11 @@ impl Index {
         }
         self.capacity += entries.capacity();
     }
+}
+
+fn is_pending(chunks: &BTreeMap<u64, Chunk>, offset: u64) -> bool {
+    let number = offset / CHUNK_SPAN;
+    let offset_of = |entry: &Entry| entry.position(number).offset;
+    let has = |it: &Chunk| it.entries.binary_search_by_key(&offset, offset_of).is_ok();
+    chunks.get(&number).is_some_and(has)
 }

@@ -3,7 +3,7 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::mem;
 
-use synod_cluster::metadata::TopicId;
+use synod_cluster::metadata::{TopicId, named};
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_log::key::PartitionKey;
 use synod_log::producers::SCHEDULER_IDS;
@@ -33,6 +33,9 @@ const BATCH_SIZE: usize = 512 << 10;
 const CACHE_SIZE: usize = 8 << 20;
 const MIN_CACHE_SIZE: usize = 256 << 10;
 
+/// Half of the step numbers that fit into a batch header.
+const MAX_CLOCK_NUMBER: i64 = 1 << 44;
+
 /// With this many bounds in the cursor, a backlog is worked off before more records are indexed.
 const MAX_BOUNDS: usize = 8;
 
@@ -54,7 +57,7 @@ struct Offer {
 enum Origin {
     /// The index up to `end`. `all_due_ms` is set if no other record was due by that time.
     Index { end: u64, all_due_ms: Option<u64> },
-    /// The oldest delivery to this partition of a deleted topic.
+    /// The oldest delivery to this partition of a deleted or abandoned topic.
     Orphan(PartitionKey),
 }
 
@@ -168,6 +171,8 @@ impl Leader {
         let number = if is_planted_bug { self.progress.number } else { self.stored_number };
         let producer_id = self.progress.producer_id;
         let source = || Source::new(context, producer_id);
+        let target = context.view.config().schedule_target.clone().unwrap_or_default();
+        self.outbox.abandon_former_targets(context.image.topic_id(&target), now_ms);
         let outbox_timer = self.outbox.step(number, context.image, &source, now_ms);
         let is_due = self.is_due(tail, context, time_ms);
         if is_due || tail.fault.is_some() || matches!(self.phase, Phase::Loading) {
@@ -196,6 +201,7 @@ impl Leader {
             let producer_id = SCHEDULER_IDS | (hasher.finish() >> 8).cast_signed();
             Progress { producer_id, ..Progress::default() }
         });
+        self.check_for_lost_data(context);
         tail.adopt(&self.progress);
         for delivery in &self.progress.outbox {
             let mut delivery = delivery.clone();
@@ -206,6 +212,25 @@ impl Leader {
             self.outbox.push(delivery, None, context.now.mono_ms);
         }
         (self.phase, self.stored_number) = (Phase::Idle, self.progress.number);
+    }
+
+    /// Adapts the progress to an unsafe recovery of this partition or of the coordinator's.
+    fn check_for_lost_data(&mut self, context: &Context<'_>) {
+        let (round, progress) = (self.round(), &mut self.progress);
+        let written = progress.rounds.written.replace(round);
+        let end = context.view.log().end_as_of(written.unwrap_or(u32::MAX));
+        if progress.truncate(end) {
+            progress.rounds.truncated = Some(round);
+            tracing::warn!(
+                partition = %named(context.view.key()), offset = end,
+                "the progress of scheduled delivery is beyond the records that the partition has \
+                 kept; continuing at an earlier offset"
+            );
+        }
+        // The coordinator may have lost later steps, whose numbers the target would take for
+        // duplicates. Steps are slower than the clock.
+        let clock = context.now.wall_ms.clamp(0, MAX_CLOCK_NUMBER).cast_unsigned();
+        progress.number = progress.number.max(clock);
     }
 
     fn handle(&mut self, event: Event, tail: &Tail, context: &Context<'_>) {

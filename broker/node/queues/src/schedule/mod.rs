@@ -22,6 +22,7 @@
 //! | `batches` | turning due records into batches for the target |
 //! | `outbox` | appending stored deliveries |
 //! | `leader` | the steps |
+//! | `query` | questions about the pending records |
 //! | `service` | the attached service on every replica |
 
 mod batches;
@@ -30,6 +31,7 @@ mod index;
 mod leader;
 mod outbox;
 mod progress;
+mod query;
 mod reader;
 mod service;
 mod store;
@@ -37,4 +39,5 @@ mod tail;
 #[cfg(test)]
 mod tests;
 
+pub use query::CountPending;
 pub use service::kind;

@@ -18,6 +18,9 @@ use super::reader::ReadError;
 /// The wait before a failed call or read is repeated.
 pub(super) const RETRY_MS: u64 = 50;
 
+/// How long deliveries to a former target are repeated. A failover takes less.
+const FORMER_TARGET_MS: u64 = 5000;
+
 /// No step begins while the outbox has this many records or bytes. With one more step, its encoding
 /// stays below the coordinator's limit.
 const MAX_COUNT: usize = 16_384;
@@ -49,6 +52,8 @@ struct Queue {
     is_busy: bool,
     retry_ms: u64,
     fault: Option<String>,
+    /// Its topic is no longer the target, and has not taken the deliveries.
+    is_abandoned: bool,
 }
 
 #[derive(Debug)]
@@ -97,9 +102,20 @@ impl Outbox {
         self.queues.values().map(|queue| queue.items[0].since_ms).min()
     }
 
-    /// The oldest delivery whose topic has been deleted. Its records need a new step.
+    /// Stops repeating the blocked deliveries to other topics than `target`.
+    pub(super) fn abandon_former_targets(&mut self, target: Option<TopicId>, now_ms: u64) {
+        for (key, queue) in &mut self.queues {
+            let is_late = now_ms >= queue.items[0].since_ms + FORMER_TARGET_MS;
+            let is_blocked = is_late && queue.fault.is_some() && !queue.is_busy;
+            let is_former = target.is_some_and(|target| target != TopicId::of(*key));
+            queue.is_abandoned = is_former && (queue.is_abandoned || is_blocked);
+        }
+    }
+
+    /// The oldest delivery whose topic is deleted or abandoned. Its records need a new step.
     pub(super) fn orphan(&self, image: &MetadataImage) -> Option<&Delivery> {
-        let orphans = self.queues.iter().filter(|(key, _)| is_deleted(image, **key));
+        let orphans =
+            self.queues.iter().filter(|(key, it)| it.is_abandoned || is_deleted(image, **key));
         orphans.map(|(_, queue)| &queue.items[0].delivery).min_by_key(|it| it.number)
     }
 
@@ -138,7 +154,8 @@ impl Outbox {
         for (&target, queue) in &mut self.queues {
             let Item { delivery, batch, .. } = &queue.items[0];
             let number = delivery.number;
-            if queue.is_busy || number > stored_number || is_deleted(image, target) {
+            let is_orphan = queue.is_abandoned || is_deleted(image, target);
+            if queue.is_busy || number > stored_number || is_orphan {
                 continue;
             }
             if now_ms < queue.retry_ms {

@@ -78,15 +78,37 @@ pub(super) struct Progress {
     pub(super) cursor: Cursor,
     /// Deliveries that the target may not have yet, oldest first.
     pub(super) outbox: Vec<Delivery>,
+    #[serde(skip)]
+    pub(super) rounds: Rounds,
+}
+
+/// Stored after the other fields. Release 0.2 neither writes nor reads it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Rounds {
+    pub(super) written: Option<u32>,
+    /// The latest round that has found the log shorter than the progress.
+    pub(super) truncated: Option<u32>,
 }
 
 impl Progress {
     pub(super) fn encode(&self) -> Bytes {
-        let encoded = postcard::to_extend(self, vec![FORMAT]);
+        let encoded = postcard::to_extend(&(self, self.rounds), vec![FORMAT]);
         encoded.unwrap_or_else(|error| unreachable!("a vector grows as needed: {error}")).into()
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Option<Progress> {
-        postcard::from_bytes(bytes.strip_prefix(&[FORMAT])?).ok()
+        let (progress, rest) = postcard::take_from_bytes(bytes.strip_prefix(&[FORMAT])?).ok()?;
+        Some(Progress { rounds: postcard::from_bytes(rest).unwrap_or_default(), ..progress })
+    }
+
+    /// Forgets the offsets from `end` on. Returns whether it knew any.
+    pub(super) fn truncate(&mut self, end: u64) -> bool {
+        let Cursor { start, bounds } = &mut self.cursor;
+        let is_ahead = *start > end || bounds.iter().any(|it| it.end > end);
+        *start = end.min(*start);
+        bounds.iter_mut().for_each(|it| it.end = it.end.min(end));
+        self.outbox.iter_mut().for_each(|it| it.records.retain(|it| it.offset < end));
+        self.outbox.retain(|it| !it.records.is_empty());
+        is_ahead
     }
 }

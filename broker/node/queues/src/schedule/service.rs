@@ -5,12 +5,14 @@ use std::sync::Arc;
 use synod_cluster::metadata::named;
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_cluster::state_log::Unserved;
-use synod_replica::attached::{Attached, AttachedKind, Context, Next, NoRequest};
+use synod_replica::attached::{Attached, AttachedKind, Context, Next};
 use synod_replica::calls::Port;
 use synod_replica::memory::{Budget, Charge};
 use synod_replica::partition::{PartitionView, Schedule, ScheduleStatus};
 
+use super::ids::IdHash;
 use super::leader::Leader;
+use super::query::Query;
 use super::tail::Tail;
 
 /// The longest time between two looks at the wall clock.
@@ -28,6 +30,7 @@ pub fn kind(budget: Arc<Budget>) -> AttachedKind {
             tail: Tail::new(port.clone(), Charge::new(&budget)),
             port,
             leader: None,
+            queries: Vec::new(),
             is_blocked: false,
         },
     )
@@ -39,13 +42,18 @@ struct Scheduler {
     port: Port,
     tail: Tail,
     leader: Option<Leader>,
+    /// Each waits for the index to reach an offset, until a deadline.
+    queries: Vec<(u64, u64, Query)>,
     is_blocked: bool,
 }
 
 impl Attached for Scheduler {
-    type Request = NoRequest;
+    type Request = Query;
 
-    fn handle(&mut self, _: NoRequest, _: &Context<'_>) {}
+    fn handle(&mut self, query: Query, context: &Context<'_>) {
+        let deadline_ms = context.now.mono_ms + MAX_SLEEP_MS;
+        self.queries.push((context.view.last_stable_offset(), deadline_ms, query));
+    }
 
     fn step(&mut self, context: &Context<'_>) -> Next {
         let (now_ms, time_ms) =
@@ -66,6 +74,7 @@ impl Attached for Scheduler {
         if tail.index.sweep() || self.leader.take_if(|leader| leader.is_fenced()).is_some() {
             timer_ms = now_ms;
         }
+        self.respond(now_ms);
         self.publish(now_ms);
         Next::At(timer_ms)
     }
@@ -83,6 +92,15 @@ impl Attached for Scheduler {
 }
 
 impl Scheduler {
+    fn respond(&mut self, now_ms: u64) {
+        let index = &self.tail.index;
+        let ready = self.queries.extract_if(.., |it| it.0 <= index.end() || it.1 <= now_ms);
+        for (end, _, Query { id, reply }) in ready {
+            let count = id.map_or(index.count(), |id| index.has(IdHash::of(&id)).into());
+            reply.send((end <= index.end()).then_some(count as u64));
+        }
+    }
+
     /// Updates what producers and operators see.
     fn publish(&mut self, now_ms: u64) {
         let Tail { index, charge, fault, .. } = &self.tail;

@@ -33,8 +33,8 @@ pub(super) struct Tail {
     pub(super) charge: Arc<Charge>,
     /// Indexing waits for the progress, so that delivered records never take memory.
     is_loaded: bool,
-    /// The producer id of the progress that the index follows.
-    producer_id: Option<i64>,
+    /// The producer id and the last truncation of the progress that the index follows.
+    history: Option<(i64, Option<u32>)>,
     /// Monotonic times; `u64::MAX` while one is in flight.
     next_scan_ms: u64,
     next_peek_ms: u64,
@@ -50,7 +50,7 @@ impl Tail {
             index: Index::default(),
             charge: Arc::new(charge),
             is_loaded: false,
-            producer_id: None,
+            history: None,
             next_scan_ms: 0,
             next_peek_ms: 0,
             is_paused: false,
@@ -64,9 +64,9 @@ impl Tail {
 
     /// Takes in stored progress.
     pub(super) fn adopt(&mut self, progress: &Progress) {
-        // Another producer id means that the progress was deleted, and delivery starts over.
-        let before = self.producer_id.replace(progress.producer_id);
-        if before != self.producer_id && *self.index.cursor() != Default::default() {
+        // If the progress was deleted or truncated, the index has skipped too many records.
+        let before = self.history.replace((progress.producer_id, progress.rounds.truncated));
+        if before != self.history && *self.index.cursor() != Default::default() {
             self.index = Index::default();
         }
         self.index.advance(&progress.cursor);

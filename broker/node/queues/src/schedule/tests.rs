@@ -123,6 +123,7 @@ fn pending_record_with_an_id_takes_26_bytes_until_it_is_delivered() {
 fn stored_format_does_not_change() {
     let last = Position { due_ms: 300, offset: 4 };
     let progress = Progress {
+        rounds: Default::default(),
         producer_id: 1,
         number: 2,
         cursor: Cursor { start: 3, bounds: vec![Bound { end: 5, last }] },

@@ -23,11 +23,21 @@ const PRODUCE_VERSION: i16 = 9;
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Append(pub Bytes);
 
+/// As [`Append`], for records that a queue has accepted already: the topic's size limit does not
+/// apply. Brokers serve it from cluster version 8.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct AppendAccepted(pub Bytes);
+
 type AppendedReply = Reply<Result<u64, ErrorCode>>;
 
 impl Calls {
     /// As [`Calls::call`], with the failures of the call as the codes that a producer would get.
-    pub fn append(&self, key: PartitionKey, call: Append, reply: AppendedReply) {
+    pub fn append(
+        &self,
+        key: PartitionKey,
+        call: impl Call<Response = Result<u64, i16>>,
+        reply: AppendedReply,
+    ) {
         let image = self.image();
         if image.topic_by_id(TopicId::of(key)).and_then(|it| it.partition(key.partition)).is_none()
         {
@@ -48,27 +58,43 @@ impl Call for Append {
     type Response = Result<u64, i16>;
 
     fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
-        let reply = reply.map(|result: Result<u64, ErrorCode>| result.map_err(ErrorCode::code));
-        match parse(self.0) {
-            Ok(received) => check_and_append(calls, key, received, Effort::Brief, reply),
-            Err(refusal) => reply.send(Err(refusal.code)),
-        }
+        serve(calls, (key, true), self.0, reply);
+    }
+}
+
+impl Call for AppendAccepted {
+    const KIND: i16 = -31;
+
+    type Response = Result<u64, i16>;
+
+    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
+        serve(calls, (key, false), self.0, reply);
+    }
+}
+
+/// A partition, and whether `max.message.bytes` applies.
+type Destination = (PartitionKey, bool);
+
+fn serve(calls: &Calls, to: Destination, batch: Bytes, reply: Reply<Result<u64, i16>>) {
+    let reply = reply.map(|result: Result<u64, ErrorCode>| result.map_err(ErrorCode::code));
+    match parse(batch) {
+        Ok(received) => check_and_append(calls, to, received, Effort::Brief, reply),
+        Err(refusal) => reply.send(Err(refusal.code)),
     }
 }
 
 fn check_and_append(
     calls: &Calls,
-    key: PartitionKey,
+    to @ (key, _): Destination,
     mut received: Received,
     effort: Effort,
     reply: AppendedReply,
 ) {
-    let (batch, log_append_time) = match check(calls, key, &mut received, effort) {
+    let (batch, log_append_time) = match check(calls, to, &mut received, effort) {
         Ok(Some(checked)) => checked,
         Ok(None) if effort == Effort::Brief => {
             let same = calls.clone();
-            return calls
-                .spawn(move || check_and_append(&same, key, received, Effort::Full, reply));
+            return calls.spawn(move || check_and_append(&same, to, received, Effort::Full, reply));
         }
         Ok(None) => return reply.send(Err(ErrorCode::UNKNOWN_SERVER_ERROR)),
         Err(code) => return reply.send(Err(code)),
@@ -86,7 +112,7 @@ fn check_and_append(
 /// As [`validate`], after the checks of the topic.
 fn check(
     calls: &Calls,
-    key: PartitionKey,
+    (key, is_limited): Destination,
     received: &mut Received,
     effort: Effort,
 ) -> Result<Option<(Batch, bool)>, ErrorCode> {
@@ -97,6 +123,7 @@ fn check(
     // The caller has chosen the timestamps and the size of the batch, and no user can correct them.
     // If its clock differs from this broker's, or segments are small, it would retry forever.
     let config = TopicConfig {
+        max_batch_size: if is_limited { view.config().max_batch_size } else { u32::MAX },
         segment_size: u32::MAX,
         timestamp_before_max: Duration::MAX,
         timestamp_after_max: Duration::MAX,

@@ -12,7 +12,7 @@ use synod_cluster::state_log::Request;
 use synod_log::key::PartitionKey;
 
 use super::{Calls, lock};
-use crate::partition::{AppendRequest, Partition};
+use crate::partition::{AppendRequest, DeleteReply, Partition};
 
 /// An attached service: its partition, and the index of its kind.
 pub type ServiceId = (PartitionKey, usize);
@@ -24,7 +24,7 @@ pub enum Job {
     Serve(PartitionKey, Box<dyn Request>),
     Append(AppendRequest),
     /// Delete the records before an offset, if the replica leads.
-    Delete(PartitionKey, u64),
+    Delete(PartitionKey, u64, Option<DeleteReply>),
     Inspect(PartitionKey, Box<Look>),
     /// Ask a quorum whether the replica leads in this round.
     Confirm(PartitionKey, u32, Reply<bool>),

@@ -23,13 +23,14 @@ mod pending;
 mod testing;
 #[cfg(test)]
 pub(crate) mod tests;
+mod trim;
 mod typed;
 
 use std::fmt;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-pub use append::Append;
+pub use append::{Append, AppendAccepted};
 use bytes::Bytes;
 pub use caller::{Caller, Port};
 pub use controller::internal_topic;
@@ -43,6 +44,7 @@ use synod_cluster::reply::Reply;
 use synod_cluster::state_log::Request;
 use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
+pub use trim::Trim;
 pub use typed::Call;
 
 use crate::directory::Directory;
@@ -183,7 +185,7 @@ impl Calls {
 
     /// Deletes the records before an offset, if this broker leads the partition.
     pub fn delete_here(&self, key: PartitionKey, before: u64) {
-        self.submit(self.shard_of(key), Job::Delete(key, before));
+        self.submit(self.shard_of(key), Job::Delete(key, before, None));
     }
 
     /// Runs slow work on a thread that no shard waits for.

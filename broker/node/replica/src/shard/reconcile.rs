@@ -185,6 +185,7 @@ impl Shard {
         }
         let old = self.reconciler.image.clone();
         if old.default_configs() != image.default_configs()
+            || old.version() != image.version()
             || old.broker_configs(me) != image.broker_configs(me)
         {
             self.configs.topic.handle_new_defaults();

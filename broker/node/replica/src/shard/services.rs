@@ -35,9 +35,9 @@ impl Shard {
             match job {
                 Job::Serve(key, request) => self.serve(key, request, now),
                 Job::Append(request) => self.handle_request(ShardRequest::Append(request), now)?,
-                Job::Delete(key, before) => {
+                Job::Delete(key, before, reply) => {
                     let Some(partition) = self.partitions.activate(&key) else { continue };
-                    partition.delete(Some(before), None, &mut self.effects)?;
+                    partition.delete(Some(before), reply, &mut self.effects)?;
                 }
                 Job::Inspect(key, look) => look(self.partitions.get(&key)),
                 Job::Confirm(key, round, reply) => {

@@ -2,7 +2,9 @@
 
 use std::ops::Range;
 
-use synod_wire::schedule::{DELAY, DELIVER_AT, SCHEDULE_ID, parse_delay, parse_time};
+use synod_wire::schedule::{
+    DELAY, DELIVER_AT, SCHEDULE_ID, parse_any_delay, parse_any_time, parse_delay, parse_time,
+};
 
 /// How far ahead a record may be scheduled: ten years.
 const MAX_DELAY_MS: i64 = 3653 * 86_400_000;
@@ -34,13 +36,24 @@ impl<'a> ScheduleHeaders<'a> {
     }
 
     /// When a record with this timestamp is due, in Unix milliseconds; 0 means immediately. A
-    /// malformed header is ignored. The stored cursor depends on this function, so it must never
-    /// change.
+    /// malformed header is ignored. The stored cursor depends on this function, so its result
+    /// must never change for a header that [`ScheduleHeaders::check`] has accepted.
     pub fn due_ms(&self, timestamp: i64) -> u64 {
-        let at = self.deliver_at.and_then(|value| parse(value, parse_time));
-        let delay = self.delay.and_then(|value| parse(value, parse_delay));
+        let at = self.deliver_at.and_then(|value| parse(value, parse_any_time));
+        let delay = self.delay.and_then(|value| parse(value, parse_any_delay));
         let due = at.max(delay.map(|delay| timestamp.saturating_add(delay)));
         due.unwrap_or(0).clamp(0, MAX_DUE_MS).unsigned_abs()
+    }
+
+    /// Checks that brokers of release 0.2 read the times, too. They would deliver the record at
+    /// once.
+    ///
+    /// # Errors
+    /// The message for the producer.
+    pub fn check_old_forms(&self) -> Result<(), String> {
+        let is_old = self.deliver_at.is_none_or(|it| parse(it, parse_time).is_some())
+            && self.delay.is_none_or(|it| parse(it, parse_delay).is_some());
+        if is_old { Ok(()) } else { Err("this form of a time needs cluster version 8".into()) }
     }
 
     /// Checks the headers of a record that is produced at `now_ms`.
@@ -54,7 +67,7 @@ impl<'a> ScheduleHeaders<'a> {
             Err(format!("header {name}={shown:?} {reason}"))
         };
         if let Some(value) = self.deliver_at {
-            let reason = match parse(value, parse_time) {
+            let reason = match parse(value, parse_any_time) {
                 None => Some(
                     "is neither Unix milliseconds nor ISO 8601 with a time zone, such as \
                      2030-01-31T12:00:00Z",
@@ -67,7 +80,7 @@ impl<'a> ScheduleHeaders<'a> {
             reason.map_or(Ok(()), |reason| invalid(DELIVER_AT, value, reason))?;
         }
         if let Some(value) = self.delay {
-            let reason = match parse(value, parse_delay) {
+            let reason = match parse(value, parse_any_delay) {
                 None => Some("is not a duration such as 30s or 2h (units: ms, s, m, h, d, w)"),
                 Some(delay) => (delay > MAX_DELAY_MS).then_some(TOO_FAR),
             };

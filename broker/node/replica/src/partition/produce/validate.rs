@@ -117,7 +117,7 @@ pub fn validate(
     };
     let max_timestamp = check_records(records.clone(), config, (topic, partition), now_ms)?;
     if config.schedule_target.is_some() {
-        check_schedules(records.clone(), now_ms)?;
+        check_schedules(records.clone(), config, now_ms)?;
     }
     let log_append_time = config.timestamp_type == TimestampType::LogAppendTime;
     if log_append_time && header.is_log_append_time() {
@@ -286,7 +286,11 @@ fn check_records(
 }
 
 /// Checks the scheduling headers of each record.
-fn check_schedules(mut records: RecordIter, now_ms: i64) -> Result<(), Refusal> {
+fn check_schedules(
+    mut records: RecordIter,
+    config: &TopicConfig,
+    now_ms: i64,
+) -> Result<(), Refusal> {
     let mut invalid = Vec::new();
     for place in 0.. {
         let mut headers = ScheduleHeaders::default();
@@ -294,7 +298,8 @@ fn check_schedules(mut records: RecordIter, now_ms: i64) -> Result<(), Refusal> 
         if record.is_none() || invalid.len() == NAMED_RECORDS {
             break;
         }
-        invalid.extend(headers.check(now_ms).err().map(|message| (place, message)));
+        let forms = if config.has_all_time_forms { Ok(()) } else { headers.check_old_forms() };
+        invalid.extend(headers.check(now_ms).and(forms).err().map(|message| (place, message)));
     }
     let Some((_, first)) = invalid.first().cloned() else { return Ok(()) };
     Err(Refusal { records: invalid, ..Refusal::of_content(ErrorCode::INVALID_RECORD, first) })
