@@ -18,6 +18,7 @@
 //! | [`schedule`] | scheduled delivery: pending records, and appending them when they are due |
 //! | [`transactions`] | the coordinator of transactions |
 //! | [`queues`] | share partitions: locks, acknowledgements, retries, dead letters |
+//! | [`deduplication`] | appends that drop repeated jobs |
 //! | [`kv`] | keys, leases, watches and locks |
 //! | [`compaction`] | log compaction: keeps only the latest record of each key |
 //! | [`host`] | connects a replicated state to the replica of its log |
@@ -42,7 +43,7 @@ pub use synod_cluster::{
 };
 pub use synod_groups::{groups, transactions};
 pub use synod_kv as kv;
-pub use synod_queues::{queues, schedule};
+pub use synod_queues::{deduplication, queues, schedule};
 pub use synod_replica::{
     attached, calls, compaction, directory, host, memory, messages, metadata_quorum, partition,
     shard, topic_metrics,

@@ -1,10 +1,12 @@
 //! The calls that a broker serves for other brokers.
 
-use crate::calls::{Append, Route};
+use crate::calls::{Append, AppendAccepted, Route, Trim};
+use crate::deduplication::AppendOnce;
 use crate::groups::CopyOffsets;
 use crate::groups::partition_state::{PeekState, ReadOffsets, ReadState, ReadTopics, WriteState};
 use crate::kv::Forwarder;
-use crate::queues::Resume;
+use crate::queues::{Receive, Resume, Update, Watch};
+use crate::schedule::CountPending;
 use crate::transactions::{serve_verification, write_markers};
 
 /// One route for each kind of call.
@@ -23,5 +25,13 @@ pub fn routes(kv: &Forwarder) -> Vec<Route> {
         Route::of::<ReadTopics>(),
         Route::of::<Resume>(),
         Route::of::<CopyOffsets>(),
+        // Queue operations without a session.
+        Route::of::<AppendAccepted>(),
+        Route::of::<AppendOnce>(),
+        Route::of::<Receive>(),
+        Route::of::<Watch>(),
+        Route::of::<Update>(),
+        Route::of::<Trim>(),
+        Route::of::<CountPending>(),
     ]
 }

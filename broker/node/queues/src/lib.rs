@@ -4,5 +4,6 @@
 
 #![allow(missing_docs, reason = "an internal package: what names and types say is not repeated")]
 
+pub mod deduplication;
 pub mod queues;
 pub mod schedule;

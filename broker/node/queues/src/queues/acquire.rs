@@ -1,16 +1,28 @@
 //! Acquiring records for one fetch: how many, which may go together, and their bytes.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_cluster::kafka_config::ShareSettings;
+use synod_wire::jobs::UNLIMITED_DELIVERIES;
 
 use super::cache::{Need, Stall};
 use super::fetch::Claim;
+use super::pace::DEFAULT_RECORDS;
 use super::queue::{Piece, Queue, Search};
-use super::records::{Attempts, Lock, delivery_limit};
-use super::{Acquired, AcquiredRange};
+use super::records::{Attempts, Holder, Lock, Term, delivery_limit};
+use super::{Acquired, AcquiredRange, FetchLimits, Receiver, Worker};
+
+const UNPARSED: Need = Need { is_parsed: false, is_sequential: false };
+
+/// No receiver gets records while this many are locked. It bounds the size of the stored state.
+pub(super) const MAX_IN_FLIGHT: u64 = 120_000;
+
+/// The longest lock that is [`Term::Short`]: the most that Kafka allows by default.
+const SHORT_LOCK_MS: u64 = 60_000;
+
+/// Deliveries get smaller after this many at the latest, however high the delivery limit is.
+const FULL_SIZE_DELIVERIES: u16 = 5;
 
 #[derive(Debug, Default)]
 pub(super) struct Delivery {
@@ -22,20 +34,76 @@ pub(super) struct Delivery {
 
 impl Queue {
     /// How many more records may be acquired.
-    pub(super) fn free_locks(&self, settings: &ShareSettings) -> u64 {
-        (settings.max_record_locks as u64).saturating_sub(self.records.acquired.offset_count())
+    pub(super) fn free_locks(&self, worker: &Worker, settings: &ShareSettings) -> u64 {
+        let limit = match worker {
+            Worker::Member(_) => settings.max_record_locks as u64,
+            Worker::Receiver(_) => MAX_IN_FLIGHT,
+        };
+        limit.saturating_sub(self.records.acquired.offset_count())
     }
 
+    /// The size of the batches that a fetch could get, up to its minimum. Enough records count as
+    /// enough bytes.
+    pub(super) fn available_size(
+        &mut self,
+        limits: FetchLimits,
+        search: &mut Search<'_, '_>,
+    ) -> usize {
+        let (mut from, mut count, mut size) = (0, 0, 0);
+        let max_records = limits.max_records.min(search.settings.max_record_locks as u64);
+        while size < limits.min_bytes && count < max_records {
+            let Ok(Some(piece)) = self.next(from..u64::MAX, search) else { return size };
+            if piece.batch.start >= from {
+                let batch = search.cache.get(piece.offsets.start, UNPARSED, search.step);
+                size += batch.map_or(0, |it| it.bytes().len());
+            }
+            (from, count) = (piece.offsets.end, count + count_of(&[piece]));
+        }
+        limits.min_bytes
+    }
+
+    /// The records that an earlier call of a repeated receive has locked, as they were before it.
+    pub(super) fn locked_before(
+        &self,
+        worker: &Worker,
+        search: &mut Search<'_, '_>,
+    ) -> Result<Vec<Piece>, Stall> {
+        let mut pieces = Vec::new();
+        let Worker::Receiver(Receiver { id: own, is_repeated: true, .. }) = worker else {
+            return Ok(pieces);
+        };
+        let locks = self.records.acquired.within(search.step.log.start()..u64::MAX);
+        let is_own = |lock: &Lock| matches!(lock.holder, Holder::Receive { id, .. } if id == *own);
+        for (mut rest, lock) in locks.filter(|(_, lock)| is_own(lock)) {
+            let attempts = Attempts { count: lock.attempts.count - 1, ..lock.attempts };
+            while !rest.is_empty() {
+                let batch = search.cache.get(rest.start, UNPARSED, search.step)?.offsets();
+                let offsets = rest.start..rest.end.min(batch.end);
+                rest.start = offsets.end;
+                pieces.push(Piece { offsets, attempts, batch });
+            }
+        }
+        Ok(pieces)
+    }
+
+    /// Locks `pieces` again, or other records if there are none.
     pub(super) fn acquire(
         &mut self,
-        member: &Arc<str>,
-        claim: Claim,
+        worker: &Worker,
+        mut claim: Claim,
+        mut pieces: Vec<Piece>,
         search: &mut Search<'_, '_>,
     ) -> Delivery {
-        let (mut pieces, mut delivery) = (Vec::new(), Delivery::default());
-        delivery.stall = self.choose(member, claim, search, &mut pieces).err();
-        if self.order.as_ref().is_some_and(|it| it.has_new_gap) {
-            return Delivery { stall: Some(Stall::Pending), ..delivery };
+        let (mut delivery, limits) = (Delivery::default(), &mut claim.left);
+        if search.settings.has_record_limit && !std::mem::replace(&mut limits.is_exact, true) {
+            // Another partition would add as many records again.
+            delivery.is_alone = limits.max_records >= DEFAULT_RECORDS;
+            if delivery.is_alone {
+                limits.max_records = limits.max_records.min(self.pace.max_records());
+            }
+        }
+        if pieces.is_empty() {
+            delivery.stall = self.choose(worker, claim, search, &mut pieces).err();
         }
         let (mut size, mut included) = (0, 0);
         for pieces in pieces.chunk_by(|a, b| a.batch.end == b.batch.end) {
@@ -49,22 +117,23 @@ impl Queue {
             included += pieces.len();
         }
         pieces.truncate(included);
-        delivery.is_alone = pieces.iter().any(|it| is_last_try(it.attempts, search.settings));
-        delivery.acquired.ranges = self.lock(member, &pieces, search);
+        delivery.is_alone |= pieces.iter().any(|it| is_last_try(it.attempts, search.settings));
+        delivery.acquired.ranges = self.lock(worker, &pieces, search);
+        delivery.acquired.receipt_key = self.records.receipt_key.unwrap_or_default();
         delivery
     }
 
-    /// Collects the lowest records that the member may have.
+    /// Collects the lowest records that the worker may have.
     fn choose(
         &mut self,
-        member: &str,
+        worker: &Worker,
         claim: Claim,
         search: &mut Search<'_, '_>,
         pieces: &mut Vec<Piece>,
     ) -> Result<(), Stall> {
         let settings = search.settings;
         // Up to `soft` records, and then the rest of their last batch up to `hard`.
-        let (soft, mut hard) = (claim.left.max_records, self.free_locks(settings));
+        let (soft, mut hard) = (claim.left.max_records, self.free_locks(worker, settings));
         if claim.left.is_exact {
             hard = hard.min(soft);
         }
@@ -75,13 +144,17 @@ impl Queue {
             let Some(mut piece) = self.next(from..until, search)? else { break };
             from = piece.offsets.end;
             let is_last = is_last_try(piece.attempts, settings);
-            if piece.attempts.is_abandoned {
+            if let Worker::Member(member) = worker
+                && piece.attempts.is_abandoned
+            {
                 let held = *suspects.get_or_insert_with(|| self.suspects(member, settings));
                 if held.is_some_and(|has_last| has_last || is_last) {
                     continue;
                 }
             }
-            if let Some(size) = reduced_size(piece.attempts, settings) {
+            if let Worker::Member(_) = worker
+                && let Some(size) = reduced_size(piece.attempts, settings)
+            {
                 if (count > 0 && (is_last || !is_reduced)) || (is_last && !claim.is_empty) {
                     break;
                 }
@@ -99,17 +172,29 @@ impl Queue {
     /// with another suspect, or both would be archived.
     fn suspects(&self, member: &str, settings: &ShareSettings) -> Option<bool> {
         let locks = self.records.acquired.iter().map(|(_, lock)| lock);
-        let held = locks.filter(|lock| lock.attempts.is_abandoned && *lock.member == *member);
+        let held = locks.filter(|lock| lock.attempts.is_abandoned && lock.is_of(member));
         held.map(|lock| lock.attempts.count >= delivery_limit(settings)).max()
     }
 
     fn lock(
         &mut self,
-        member: &Arc<str>,
+        worker: &Worker,
         pieces: &[Piece],
         search: &mut Search<'_, '_>,
     ) -> Vec<AcquiredRange> {
-        let expiry_ms = search.step.now.mono_ms + search.settings.lock_duration_ms;
+        let (now_ms, mut lock_ms) = (search.step.now.mono_ms, search.settings.lock_duration_ms);
+        let holder = match worker {
+            Worker::Member(member) => {
+                let term = if lock_ms > SHORT_LOCK_MS { Term::Long } else { Term::Short };
+                Holder::Member(member.clone(), term)
+            }
+            Worker::Receiver(receiver) => {
+                lock_ms = receiver.lock_ms.unwrap_or(lock_ms);
+                self.records.receipt_key.get_or_insert(receiver.new_key);
+                self.records.receive_count += 1;
+                Holder::Receive { id: receiver.id, number: self.records.receive_count }
+            }
+        };
         let size = u16::try_from(count_of(pieces)).unwrap_or(u16::MAX);
         let mut ranges: Vec<AcquiredRange> = Vec::new();
         let is_run =
@@ -120,10 +205,10 @@ impl Queue {
             if attempts.count == 0 {
                 attempts.first_size = size;
             }
-            attempts.count = attempts.count.saturating_add(1);
+            attempts.count = UNLIMITED_DELIVERIES.min(attempts.count.saturating_add(1));
             self.order.iter_mut().for_each(|order| order.ready.remove(&offsets));
-            self.records
-                .lock(offsets.clone(), Lock { member: member.clone(), expiry_ms, attempts });
+            let (holder, delivery, expiry_ms) = (holder.clone(), (now_ms, size), now_ms + lock_ms);
+            self.records.lock(offsets.clone(), Lock { holder, delivery, expiry_ms, attempts });
             match ranges.last_mut() {
                 Some(last)
                     if last.offsets.end == offsets.start
@@ -159,20 +244,21 @@ fn reduced_size(attempts: Attempts, settings: &ShareSettings) -> Option<u64> {
     if is_last_try(attempts, settings) {
         return Some(1);
     }
-    let halvings = attempts.count.checked_sub(delivery_limit(settings).div_ceil(2).max(2))? + 1;
+    let full_count = delivery_limit(settings).div_ceil(2).clamp(2, FULL_SIZE_DELIVERIES);
+    let halvings = attempts.count.checked_sub(full_count)? + 1;
     Some(attempts.first_size.checked_shr(halvings.into()).unwrap_or(0).max(1).into())
 }
 
 /// The batch of these pieces, without its other records if that saves much.
 fn read(pieces: &[Piece], search: &mut Search<'_, '_>) -> Result<Bytes, Stall> {
     let (offset, count) = (pieces[0].offsets.start, count_of(pieces));
-    let need = Need { is_parsed: false, is_sequential: false };
-    let batch = search.cache.get(offset, need, search.step)?;
+    let batch = search.cache.get(offset, UNPARSED, search.step)?;
     let whole = batch.bytes().clone();
     if batch.is_sent_whole(count) {
         return Ok(whole);
     }
-    let Ok(batch) = search.cache.get(offset, Need { is_parsed: true, ..need }, search.step) else {
+    let Ok(batch) = search.cache.get(offset, Need { is_parsed: true, ..UNPARSED }, search.step)
+    else {
         return Ok(whole);
     };
     let Range { start, end } = batch.offsets();

@@ -49,6 +49,11 @@ impl LogBatch {
         self.batch.bytes()
     }
 
+    /// The latest of its records.
+    pub(super) fn timestamp(&self) -> i64 {
+        self.batch.header().max_timestamp
+    }
+
     pub(super) fn is_parsed(&self) -> bool {
         !matches!(self.index, Index::Unparsed)
     }
@@ -56,11 +61,6 @@ impl LogBatch {
     /// Whether compaction has removed some of its records, but not all.
     pub(super) fn has_holes(&self) -> bool {
         self.batch.header().record_count > 0 && !self.batch.header().is_dense()
-    }
-
-    /// Whether compaction has removed some or all of its records.
-    pub(super) fn is_compacted(&self) -> bool {
-        !self.batch.header().is_dense()
     }
 
     pub(super) fn is_aborted(&self, log: &LogView) -> bool {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_cluster::kafka_config::ShareSettings;
-use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_cluster::state_log::Now;
 use synod_groups::groups::partition_state::{ReadState, StateError, StateRead, WriteState};
 use synod_log::LogView;
@@ -14,9 +13,6 @@ use synod_wire::ErrorCode;
 
 use super::batch::LogBatch;
 
-/// A fetch that has waited gets records only if a quorum was heard this recently.
-const HEARD_MS: u64 = 100;
-
 /// What the metadata says about a share partition.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Settings {
@@ -24,6 +20,8 @@ pub(super) struct Settings {
     pub(super) topic: Arc<str>,
     /// `None` if the dead-letter topic is not set, does not exist or is not enabled.
     pub(super) target: Option<Target>,
+    /// Whether the cluster version allows the stored form that has locks.
+    pub(super) stores_locks: bool,
 }
 
 /// The partition of the dead-letter topic.
@@ -31,6 +29,7 @@ pub(super) struct Settings {
 pub(super) struct Target {
     pub(super) key: PartitionKey,
     pub(super) max_batch_size: usize,
+    pub(super) is_compacted: bool,
 }
 
 /// The surroundings of a share partition during one step.
@@ -40,7 +39,6 @@ pub(super) struct Step<'a> {
     pub(super) high_watermark: u64,
     pub(super) stable_end: u64,
     pub(super) now: Now,
-    pub(super) leadership: &'a mut Leadership,
     /// Bytes that may still be read or parsed in this turn of the shard.
     pub(super) effort: usize,
     /// The memory that the share partition may use before it stops taking in more records.
@@ -70,32 +68,6 @@ impl Step<'_> {
 
     pub(super) fn spend(&mut self, size: usize) {
         self.effort = self.effort.saturating_sub(size);
-    }
-}
-
-/// Confirmations by a quorum that this replica still leads. A deposed leader must deliver nothing,
-/// because its successor may have confirmed acknowledgements of the same records.
-#[derive(Debug, Default)]
-pub(super) struct Leadership {
-    pub(super) wanted: u64,
-    pub(super) confirmed: u64,
-    /// When a quorum last confirmed it, or decided records.
-    pub(super) heard_ms: u64,
-}
-
-impl Leadership {
-    pub(super) fn has_confirmed(&self, number: u64) -> bool {
-        self.confirmed >= number || is_planted(PlantedBug::DeliveryUnconfirmed)
-    }
-
-    pub(super) fn is_recent(&self, now_ms: u64) -> bool {
-        now_ms <= self.heard_ms + HEARD_MS || is_planted(PlantedBug::DeliveryUnconfirmed)
-    }
-
-    /// The number of a confirmation that is requested from now on.
-    pub(super) fn request(&mut self) -> u64 {
-        self.wanted += 1;
-        self.wanted
     }
 }
 

@@ -5,14 +5,11 @@
 
 use std::ops::Range;
 
-use bytes::Bytes;
 use synod_cluster::limits::DECOMPRESSED_SIZE;
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_groups::groups::partition_state::StateKey;
-use synod_wire::batch::{
-    BatchBuilder, Batches, Compression, HEADER_SIZE, NewRecord, ProducerStamp, Record,
-};
-use synod_wire::{ErrorCode, Str};
+use synod_wire::batch::{BatchBuilder, Batches, Compression, NewRecord, ProducerStamp, Record};
+use synod_wire::{ErrorCode, Str, Uuid};
 
 use super::cache::{Cache, Need, Stall};
 use super::context::{Command, Settings, Step, Target};
@@ -32,9 +29,8 @@ pub(super) struct Archiver {
     /// Durably archiving, and not in the append that is in flight.
     due: RangeMap<Failure>,
     sending: Vec<(Range<u64>, Failure)>,
-    /// Records that wait for a larger limit or other settings, so that they block no others.
-    oversized: RangeMap<Failure>,
-    oversized_for: Option<(Target, bool)>,
+    /// A change of the target ends the backoff.
+    target: Option<Target>,
     failure: Option<ErrorCode>,
     backoff_ms: u64,
     retry_ms: u64,
@@ -44,7 +40,7 @@ pub(super) struct Archiver {
 impl Archiver {
     /// Why some records cannot be written.
     pub(super) fn error(&self) -> Option<ErrorCode> {
-        self.failure.or((!self.oversized.is_empty()).then_some(ErrorCode::MESSAGE_TOO_LARGE))
+        self.failure
     }
 
     pub(super) fn handle_durable(&mut self, offsets: Range<u64>, records: &Records) {
@@ -62,6 +58,7 @@ impl Archiver {
         for (offsets, failure) in self.sending.drain(..) {
             if result.is_ok() || is_planted(PlantedBug::DeadLetterDropped) {
                 records.archiving.remove(&offsets);
+                records.errors.remove(&offsets.start);
             } else {
                 self.due.insert(offsets, failure);
             }
@@ -95,16 +92,12 @@ impl Archiver {
             (records.archiving, records.is_dirty) = (RangeMap::default(), true);
             return *self = Archiver::default();
         };
-        let current = settings.target.map(|target| (target, letters.copy_record));
-        if std::mem::replace(&mut self.oversized_for, current) != current {
+        if std::mem::replace(&mut self.target, settings.target) != settings.target {
             self.retry_ms = 0;
-            for (offsets, failure) in std::mem::take(&mut self.oversized).iter() {
-                self.due.insert(offsets, *failure);
-            }
         }
         if !self.due.is_empty() && step.now.mono_ms >= self.retry_ms {
             let cache = letters.copy_record.then_some(cache);
-            if let Err(error) = self.send(store, cache, settings, step) {
+            if let Err(error) = self.send(records, store, cache, settings, step) {
                 self.fail(error, step.now.mono_ms);
             }
         }
@@ -124,6 +117,7 @@ impl Archiver {
     /// Appends the next records, with their keys and values if there is a `cache`.
     fn send(
         &mut self,
+        records: &Records,
         store: &Store,
         mut cache: Option<&mut Cache>,
         settings: &Settings,
@@ -145,27 +139,41 @@ impl Archiver {
                 None => None,
             };
             let own = original.iter().flat_map(|it| it.headers.iter().cloned());
-            let added = headers(&store.key, &settings.topic, offset, failure);
+            let key = original.as_ref().and_then(|it| it.key.as_deref());
+            // Compaction would remove a record without a key.
+            let generated = (key.is_none() && target.is_compacted).then(|| {
+                let StateKey { group, topic, partition } = &store.key;
+                format!("{group}/{}/{partition}/{offset}", Uuid(topic.bytes()))
+            });
+            let optional = [
+                ("__dlq.errors.topic.id", Some(Uuid(store.key.topic.bytes()).to_string())),
+                ("__dlq.errors.reason", records.errors.get(&offset).map(|it| it.to_string())),
+                ("__dlq.errors.key.generated", generated.as_ref().map(|_| "true".into())),
+            ];
+            let optional = optional.into_iter().filter_map(|(name, value)| Some((name, value?)));
+            let added =
+                headers(&store.key, &settings.topic, offset, failure).into_iter().chain(optional);
+            let added = added.map(|(name, value)| (Str::from_static(name), Some(value.into())));
             let record = NewRecord {
                 timestamp: step.now.wall_ms,
-                key: original.as_ref().and_then(|it| it.key.as_deref()),
+                key: key.or(generated.as_ref().map(String::as_bytes)),
                 value: original.as_ref().and_then(|it| it.value.as_deref()),
                 headers: &own.chain(added).collect::<Vec<_>>(),
             };
             let (size, offsets) = (record.max_size(), offset..offset + 1);
             step.spend(size);
-            if HEADER_SIZE + size > target.max_batch_size {
-                self.oversized.insert(offsets.clone(), failure);
-            } else if builder.size() + size > target.max_batch_size
-                || builder.append(&record).is_err()
-            {
+            // Only a batch of one record exceeds the topic's limit.
+            let is_full = !builder.is_empty() && builder.size() + size > target.max_batch_size;
+            if is_full || builder.append(&record).is_err() {
                 break;
-            } else {
-                self.sending.push((offsets.clone(), failure));
             }
+            self.sending.push((offsets.clone(), failure));
             self.due.remove(&offsets);
         }
-        match builder.build(Compression::None, ProducerStamp::NONE) {
+        // Such a record may have fit into its own topic only because it was compressed.
+        let is_large = builder.size() > target.max_batch_size;
+        let codec = if is_large { Compression::Lz4 } else { Compression::None };
+        match builder.build(codec, ProducerStamp::NONE) {
             Ok(batch) => {
                 step.commands.push(Command::Append { key: target.key, batch, epoch: store.epoch });
             }
@@ -203,7 +211,7 @@ fn headers(
     topic: &str,
     offset: u64,
     failure: Failure,
-) -> [(Str, Option<Bytes>); 6] {
+) -> [(&'static str, String); 6] {
     let message = match failure.is_rejected {
         true => "Offset rejected by client.",
         false => "Offset delivery count exceeded the threshold.",
@@ -216,5 +224,4 @@ fn headers(
         ("__dlq.errors.delivery.count", failure.delivery_count.to_string()),
         ("__dlq.errors.message", message.to_owned()),
     ]
-    .map(|(name, value)| (Str::from_static(name), Some(value.into())))
 }

@@ -4,10 +4,11 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use synod_cluster::reply::Reply;
 use synod_log::key::PartitionKey;
 
-use super::QueueError;
+use super::{QueueError, ReceiptKey, Receiver};
 
 /// Longest time for which the partitions of a fetch wait for its first one. Without this priority,
 /// the partition that is always quickest would use up every fetch while it has a backlog.
@@ -19,19 +20,29 @@ pub struct FetchLimits {
     pub max_records: u64,
     /// The first batch may be larger.
     pub max_bytes: usize,
+    /// While it may wait, nothing is acquired until this many bytes, or `max_records`, are there.
+    pub min_bytes: usize,
     /// Acquire mode 1. Otherwise `max_records` is exceeded to complete a batch.
     pub is_exact: bool,
     /// Whether the fetch waits for records until [`Fetch::close`].
     pub may_wait: bool,
 }
 
-/// The records that a member has acquired in one partition.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug)]
+pub enum Worker {
+    Member(Arc<str>),
+    Receiver(Receiver),
+}
+
+/// The records that a worker has acquired in one partition.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acquired {
     /// Whole batches in ascending order. They may hold other records too.
     pub batches: Vec<Bytes>,
     /// Ascending.
     pub ranges: Vec<AcquiredRange>,
+    /// Signs the receipts of a receiver.
+    pub receipt_key: ReceiptKey,
 }
 
 impl Acquired {
@@ -40,10 +51,10 @@ impl Acquired {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AcquiredRange {
     pub offsets: Range<u64>,
-    pub delivery_count: u8,
+    pub delivery_count: u16,
 }
 
 /// The partitions that have records or an error.
@@ -53,7 +64,7 @@ pub type Fetched = Vec<(PartitionKey, Result<Acquired, QueueError>)>;
 /// the response, so every acquired record is in it.
 #[derive(Debug)]
 pub struct Fetch {
-    member: Arc<str>,
+    worker: Worker,
     progress: Mutex<Progress>,
 }
 
@@ -66,6 +77,10 @@ struct Progress {
     unvisited: usize,
     /// A partition is acquiring records. The others and the response wait for it.
     is_claimed: bool,
+    /// Partitions whose locks are not durable yet. The response waits for them.
+    storing: usize,
+    /// The bytes that partitions have available, towards `min_bytes`.
+    offered: usize,
     is_closed: bool,
     fetched: Fetched,
     reply: Option<Reply<Fetched>>,
@@ -74,7 +89,7 @@ struct Progress {
 impl Fetch {
     /// The first partition may use up the limits, so the caller rotates their order.
     pub fn new(
-        member: Arc<str>,
+        worker: Worker,
         limits: FetchLimits,
         partitions: &[PartitionKey],
         reply: Reply<Fetched>,
@@ -84,16 +99,18 @@ impl Fetch {
             first: partitions.first().copied(),
             unvisited: partitions.len(),
             is_claimed: false,
+            storing: 0,
+            offered: 0,
             is_closed: false,
             fetched: Vec::new(),
             reply: Some(reply),
         };
-        let fetch = Fetch { member, progress: Mutex::new(progress) };
+        let fetch = Fetch { worker, progress: Mutex::new(progress) };
         fetch.update(|_| {});
         Arc::new(fetch)
     }
 
-    /// Ends the wait. The response follows at once, or when acquired records have been read.
+    /// Ends the wait. The response follows at once, or when acquired records are locked.
     pub fn close(&self) {
         self.update(|it| it.is_closed = true);
     }
@@ -117,6 +134,7 @@ impl Fetch {
         progress.is_closed |= has_result && progress.unvisited == 0;
         if progress.is_closed
             && !progress.is_claimed
+            && progress.storing == 0
             && let Some(reply) = progress.reply.take()
         {
             let fetched = std::mem::take(&mut progress.fetched);
@@ -148,29 +166,33 @@ pub(super) struct Waiter {
     key: PartitionKey,
     arrived_ms: u64,
     is_visited: bool,
-    /// The confirmation of the leadership that it waits for.
-    pub(super) confirmation: u64,
+    offered: usize,
     /// The call to the group coordinator that it waits for.
     pub(super) call: u64,
 }
 
 impl Waiter {
     pub(super) fn new(fetch: Arc<Fetch>, key: PartitionKey, arrived_ms: u64) -> Waiter {
-        Waiter { fetch, key, arrived_ms, is_visited: false, confirmation: 0, call: 0 }
+        Waiter { fetch, key, arrived_ms, is_visited: false, offered: 0, call: 0 }
     }
 
-    pub(super) fn member(&self) -> &Arc<str> {
-        &self.fetch.member
+    pub(super) fn worker(&self) -> &Worker {
+        &self.fetch.worker
+    }
+
+    pub(super) fn limits(&self) -> FetchLimits {
+        self.fetch.lock().left
+    }
+
+    /// Notes the bytes that this partition has available. Returns whether all together have enough.
+    pub(super) fn offer(&mut self, size: usize) -> bool {
+        let mut progress = self.fetch.lock();
+        progress.offered = progress.offered + size - std::mem::replace(&mut self.offered, size);
+        progress.offered >= progress.left.min_bytes
     }
 
     pub(super) fn is_closed(&self) -> bool {
         self.fetch.lock().is_closed
-    }
-
-    /// Whether this many records would not fill the fetch, and it may wait.
-    pub(super) fn can_wait_for_more(&self, count: u64) -> bool {
-        let left = self.fetch.lock().left;
-        left.may_wait && count < left.max_records
     }
 
     /// The response need not wait for this partition any longer.
@@ -210,6 +232,23 @@ impl Waiter {
             it.left.max_bytes = it.left.max_bytes.saturating_sub(size);
             it.is_closed |= is_full || it.left.max_records == 0 || it.left.max_bytes == 0;
             it.fetched.push((self.key, Ok(acquired)));
+            it.storing += 1;
         });
+    }
+
+    /// Takes the outcome of storing the locks of the records that were added.
+    pub(super) fn stored(&self) -> Reply<Result<(), QueueError>> {
+        let (fetch, key) = (self.fetch.clone(), self.key);
+        Reply::new(move |result| {
+            fetch.update(|it| {
+                it.storing -= 1;
+                let Err(error) = result else { return };
+                it.fetched.retain(|(other, _)| *other != key);
+                // Kafka's clients do not expect a timeout here. They fetch again anyway.
+                if error != QueueError::TimedOut || matches!(fetch.worker, Worker::Receiver(_)) {
+                    it.fetched.push((key, Err(error)));
+                }
+            });
+        })
     }
 }

@@ -31,9 +31,6 @@ pub(super) struct KeyOrder {
     blocked: HashMap<u64, VecDeque<Range<u64>>>,
     /// Includes every head that is available.
     pub(super) ready: RangeMap<()>,
-    /// Offsets that compaction has removed were finished in this step. Their keys are unknown, and
-    /// the next leader may still have their records, so nothing is delivered until that is durable.
-    pub(super) has_new_gap: bool,
     blocked_count: u64,
     run_count: usize,
     unblocked_count: u64,
@@ -84,7 +81,8 @@ impl KeyOrder {
         self.heads.within(offsets).for_each(|(offsets, _)| self.ready.insert(offsets, ()));
     }
 
-    /// Unblocks the successors of records whose end is durable.
+    /// Unblocks the successors of ended records. The write that locks a successor also stores
+    /// that end, so no later leader goes back.
     pub(super) fn handle_ended(&mut self, ended: &[Range<u64>], records: &Records, now_ms: u64) {
         let mut successors = Vec::new();
         for offsets in ended {

@@ -2,35 +2,47 @@
 //!
 //! | module | owns |
 //! |---|---|
-//! | `service` | all groups of one partition: timers, calls, confirmation of the leadership |
-//! | `share_partition` | one group: loading, waiting fetches, acknowledgements |
-//! | `store`, `encoding` | the durable state at the group coordinator |
+//! | `service` | all groups of one partition: timers, calls, memory |
+//! | `share_partition` | one group: loading its state, and the steps |
+//! | `waiting` | the fetches that wait |
+//! | `update`, `members`, `receipts` | acknowledgements with and without a session |
+//! | `store`, `encoding`, `summary` | the durable state at the group coordinator |
 //! | `dead_letters` | appends to the dead-letter topic |
-//! | `queue`, `acquire`, `linger` | the next records to deliver, how many go together, and when |
+//! | `queue`, `acquire`, `linger`, `pace` | the next records to deliver, how many, and when |
 //! | `key_order` | the first unfinished record of each key |
 //! | `records` | the state of each record |
 //! | `cache`, `batch` | reading, parsing and cutting batches |
-//! | `fetch`, `request` | what the server and the simulator send |
+//! | `fetch`, `request`, `calls` | what the server and the simulator send |
 
 mod acquire;
 mod batch;
 mod cache;
+mod calls;
 mod context;
 mod dead_letters;
 mod encoding;
 mod fetch;
 mod key_order;
 mod linger;
+mod members;
+mod pace;
 mod queue;
 mod range_map;
+mod receipts;
 mod records;
 mod request;
 mod service;
 mod share_partition;
 mod store;
+mod summary;
 #[cfg(test)]
 mod tests;
+mod update;
+mod waiting;
 
-pub use fetch::{Acquired, AcquiredRange, Fetch, FetchLimits, Fetched};
-pub use request::{Ack, AckKind, Action, Description, QueueError, QueueRequest, Resume};
+pub use calls::{Change, Receive, Receiver, Resume, Update, Updated, Watch};
+pub use fetch::{Acquired, AcquiredRange, Fetch, FetchLimits, Fetched, Worker};
+pub use receipts::{Receipt, ReceiptKey};
+pub use request::{Ack, AckKind, Action, Description, QueueError, QueueRequest};
 pub use service::kind;
+pub use summary::Summary;

@@ -8,6 +8,7 @@ use synod_cluster::planted::{PlantedBug, is_planted};
 use super::cache::{Cache, Need, Stall};
 use super::context::Step;
 use super::key_order::KeyOrder;
+use super::pace::Pace;
 use super::records::{Attempts, Records};
 
 /// Most offsets that get a state, or a key, at once.
@@ -23,6 +24,9 @@ pub(super) struct Queue {
     pub(super) records: Records,
     /// Only with `share.ordering=key`. It is derived from `records` and the log.
     pub(super) order: Option<KeyOrder>,
+    pub(super) pace: Pace,
+    /// An earlier leader may have delivered the records before this offset without storing that.
+    pub(super) inherited_end: u64,
 }
 
 /// What a search reads with.
@@ -49,7 +53,13 @@ impl Search<'_, '_> {
 
     /// Whether the first of these offsets has a record for this group, the end of the offsets for
     /// which that is the same, and the offsets of their batch.
-    fn run(&mut self, offsets: &Range<u64>, need: Need) -> Result<(bool, u64, Range<u64>), Stall> {
+    /// Counts the records that are too old, which the caller then skips.
+    fn run(
+        &mut self,
+        offsets: &Range<u64>,
+        need: Need,
+        expired_count: &mut u64,
+    ) -> Result<(bool, u64, Range<u64>), Stall> {
         let batch = self.cache.get(offsets.start, need, self.step)?;
         let hides_aborted =
             self.settings.read_committed && !is_planted(PlantedBug::AbortedJobDelivered);
@@ -57,6 +67,14 @@ impl Search<'_, '_> {
             return Ok((false, offsets.end.min(batch.offsets().end), batch.offsets()));
         }
         let (has_records, end) = batch.run(offsets);
+        let oldest_ms = self.step.now.expiry_ms().saturating_sub_unsigned(self.settings.max_age_ms);
+        if has_records
+            && self.settings.max_age_ms > 0
+            && (0..oldest_ms).contains(&batch.timestamp())
+        {
+            *expired_count += end - offsets.start;
+            return Ok((false, end, batch.offsets()));
+        }
         Ok((has_records, end, batch.offsets()))
     }
 }
@@ -64,31 +82,31 @@ impl Search<'_, '_> {
 impl Queue {
     /// An estimate of its memory.
     pub(super) fn size(&self) -> usize {
-        96 * self.records.range_count() + self.order.as_ref().map_or(0, KeyOrder::size)
+        128 * self.records.range_count()
+            + 1024 * self.records.errors.len()
+            + self.order.as_ref().map_or(0, KeyOrder::size)
     }
 
-    /// Applies the settings, the log's start and the timers. Returns whether deliveries must wait
-    /// for the next write, because ordering by key rests on a change that is not durable yet.
-    pub(super) fn update(&mut self, settings: &ShareSettings, step: &mut Step<'_>) -> bool {
-        let is_switched = settings.ordered_by_key != self.order.is_some();
-        if is_switched {
+    /// Applies the settings, the log's start and the timers.
+    pub(super) fn update(&mut self, settings: &ShareSettings, step: &mut Step<'_>) {
+        let (records, now_ms) = (&mut self.records, step.now.mono_ms);
+        if settings.ordered_by_key != self.order.is_some() {
             self.order = settings.ordered_by_key.then(KeyOrder::default);
-            self.records.is_dirty = true;
         }
-        self.records.expire(settings, step.now.mono_ms);
-        let has_skipped = self.records.skip(&(0..step.log.start()));
-        let returned = std::mem::take(&mut self.records.returned);
-        let Some(order) = &mut self.order else { return false };
+        let locked_count = records.acquired.offset_count();
+        records.expire(settings, now_ms);
+        if records.acquired.offset_count() < locked_count {
+            self.pace = Pace::default();
+        }
+        records.expired_count += records.skip(&(0..step.log.start()));
+        let returned = std::mem::take(&mut records.returned);
+        let ended = std::mem::take(&mut records.ended);
+        let Some(order) = &mut self.order else { return };
         returned.iter().for_each(|offsets| order.handle_returned(offsets.clone()));
-        for (bug, ranges) in [
-            (PlantedBug::KeyUnblockedEarly, &self.records.ended),
-            (PlantedBug::ReleaseUnblocksKey, &returned),
-        ] {
-            if is_planted(bug) {
-                order.handle_ended(ranges, &self.records, 0);
-            }
+        order.handle_ended(&ended, records, now_ms);
+        if is_planted(PlantedBug::ReleaseUnblocksKey) {
+            order.handle_ended(&returned, records, now_ms);
         }
-        is_switched || has_skipped
     }
 
     /// The first records within `offsets` that may be delivered.
@@ -115,7 +133,8 @@ impl Queue {
                 continue;
             }
             let need = Need { is_parsed: false, is_sequential: false };
-            let (has_records, end, batch) = search.run(&offsets, need)?;
+            let (has_records, end, batch) =
+                search.run(&offsets, need, &mut self.records.expired_count)?;
             if has_records {
                 return Ok(Some(Piece { offsets: offsets.start..end, attempts, batch }));
             }
@@ -162,7 +181,9 @@ impl Queue {
                 let (has_records, end) = batch.run(&open);
                 let end = end.min(open.start + CHUNK);
                 order.push(open.start, batch.keys(open.start..end));
-                order.has_new_gap |= !has_records && records.skip(&(open.start..end));
+                if !has_records {
+                    records.skip(&(open.start..end));
+                }
                 step.spend(64 * (end - open.start) as usize);
                 return if step.has_effort() { Ok(true) } else { Err(Stall::Pending) };
             }
@@ -170,10 +191,8 @@ impl Queue {
         if records.end >= until || !may_grow {
             return Ok(false);
         }
-        let (has_records, end, batch) = search.run(&(records.end..u64::MAX), need)?;
-        if let Some(order) = self.order.as_mut().filter(|_| !has_records) {
-            order.has_new_gap |= search.cache.get(records.end, need, search.step)?.is_compacted();
-        }
+        let (has_records, end, batch) =
+            search.run(&(records.end..u64::MAX), need, &mut records.expired_count)?;
         match has_records {
             true => records.extend(end.min(records.end + CHUNK)),
             false => records.end = end,

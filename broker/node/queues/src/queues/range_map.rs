@@ -56,6 +56,10 @@ impl<V: Clone + PartialEq> RangeMap<V> {
         self.within(from..u64::MAX).next()
     }
 
+    pub(super) fn get(&self, offset: u64) -> Option<&V> {
+        self.within(offset..offset.saturating_add(1)).next().map(|(_, value)| value)
+    }
+
     /// Sets the value of these offsets.
     pub(super) fn insert(&mut self, offsets: Range<u64>, value: V) {
         if offsets.is_empty() {

@@ -7,34 +7,71 @@
 //!     └───────── retrying
 //! ```
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
 use synod_cluster::kafka_config::ShareSettings;
 use synod_cluster::planted::{PlantedBug, is_planted};
+use synod_wire::jobs::UNLIMITED_DELIVERIES;
 
 use super::range_map::RangeMap;
-use super::{Ack, AckKind, QueueError};
+use super::receipts::ReceiptKey;
 
 /// Least time between two searches for expired locks and due retries.
 const TIMER_INTERVAL_MS: u64 = 10;
 
+/// Most errors of jobs that are kept for their dead letters, and the bytes of one.
+const MAX_ERRORS: usize = 256;
+const ERROR_SIZE: usize = 1024;
+
 /// The deliveries of a record so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Attempts {
-    pub(super) count: u8,
+    pub(super) count: u16,
     /// How many records its first delivery had. Not stored.
     pub(super) first_size: u16,
     /// The session of a member that held it has ended, perhaps by a crash. Not stored.
     pub(super) is_abandoned: bool,
+    /// Deliveries that were not counted, because their session was closed. Not stored.
+    pub(super) uncounted: u8,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Holder {
+    Member(Arc<str>, Term),
+    /// A receive without a session: its id, and its place among the receives of this leader.
+    Receive {
+        id: u64,
+        number: u64,
+    },
+}
+
+/// What a failover does to a member's lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Term {
+    /// It lasts until the member fetches from the new leader.
+    Short,
+    /// It stays as it is. It was renewed, or the group's lock duration is long.
+    Long,
+    /// It was short, and the member has fetched. It expires soon, and without being counted.
+    Ending,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Lock {
-    pub(super) member: Arc<str>,
+    pub(super) holder: Holder,
+    /// When the delivery began, and how many records it had. Not stored.
+    pub(super) delivery: (u64, u16),
     pub(super) expiry_ms: u64,
     /// Including this delivery.
     pub(super) attempts: Attempts,
+}
+
+impl Lock {
+    pub(super) fn is_of(&self, member: &str) -> bool {
+        matches!(&self.holder, Holder::Member(id, _) if **id == *member)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +83,7 @@ pub(super) struct Retry {
 /// Why a record goes to the dead-letter topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Failure {
-    pub(super) delivery_count: u8,
+    pub(super) delivery_count: u16,
     pub(super) is_rejected: bool,
 }
 
@@ -61,12 +98,23 @@ pub(super) struct Records {
     pub(super) archiving: RangeMap<Failure>,
     /// Records that were rejected or reached the delivery limit.
     pub(super) dead_count: u64,
+    /// Unfinished records that were deleted from the log, or were too old to deliver.
+    pub(super) expired_count: u64,
+    /// The errors that workers have reported, by offset.
+    pub(super) errors: BTreeMap<u64, Box<str>>,
+    /// Set by the first receive.
+    pub(super) receipt_key: Option<ReceiptKey>,
+    pub(super) receive_count: u64,
+    /// Members with locks from an earlier leader that have not fetched from this one.
+    pub(super) inherited: BTreeSet<Arc<str>>,
     /// No lock expires and no retry is due before this time.
     pub(super) timer_ms: u64,
     /// There are changes that must be stored now.
     pub(super) is_dirty: bool,
-    /// Offsets that will never be delivered again, since the last write began.
+    /// Offsets that will never be delivered again, since the owner last took them.
     pub(super) ended: Vec<Range<u64>>,
+    /// Offsets that have begun archiving since the last write began.
+    pub(super) archived: Vec<Range<u64>>,
     /// Offsets that have become available again, since the owner last took them.
     pub(super) returned: Vec<Range<u64>>,
 }
@@ -108,74 +156,61 @@ impl Records {
         self.end = end;
     }
 
-    /// Finishes the records among these offsets that no member holds. Returns whether there were
-    /// any.
-    pub(super) fn skip(&mut self, offsets: &Range<u64>) -> bool {
-        let before = self.ended.len();
+    /// Finishes the records among these offsets that are not locked. Returns their number.
+    pub(super) fn skip(&mut self, offsets: &Range<u64>) -> u64 {
+        if offsets.end > self.end {
+            self.extend(offsets.end);
+        }
+        let before = self.unfinished_count();
         while let Some((part, _)) = self.available.pop(offsets.clone()) {
-            self.ended.push(part);
+            self.finish(part);
         }
         while let Some((part, _)) = self.retrying.pop(offsets.clone()) {
-            self.ended.push(part);
+            self.finish(part);
         }
-        let has_skipped = self.ended.len() > before || offsets.end > self.end;
-        self.end = self.end.max(offsets.end);
-        self.is_dirty |= has_skipped;
-        has_skipped
+        before - self.unfinished_count()
+    }
+
+    /// As [`Records::skip`], with the locked records.
+    pub(super) fn discard(&mut self, offsets: &Range<u64>) -> u64 {
+        let locked_count = self.acquired.offset_count();
+        while let Some((part, _)) = self.acquired.pop(offsets.clone()) {
+            self.finish(part);
+        }
+        self.skip(offsets) + locked_count - self.acquired.offset_count()
+    }
+
+    /// Forgets the offsets from `end` on, because the log has lost them.
+    pub(super) fn truncate(&mut self, end: u64) {
+        self.discard(&(end..self.end));
+        self.archiving.remove(&(end..self.end));
+        self.errors.split_off(&end);
+        // The receipts of the lost records must not apply to the new ones.
+        (self.end, self.receipt_key, self.is_dirty) = (end, None, true);
+    }
+
+    /// Ends records that were taken out of their map.
+    pub(super) fn finish(&mut self, offsets: Range<u64>) {
+        self.ended.push(offsets);
+        self.is_dirty = true;
     }
 
     pub(super) fn lock(&mut self, offsets: Range<u64>, lock: Lock) {
         self.timer_ms = self.timer_ms.min(lock.expiry_ms);
         self.available.remove(&offsets);
         self.acquired.insert(offsets, lock);
+        self.is_dirty = true;
     }
 
-    /// Applies all acknowledgements, or none if the member does not hold one of the records.
-    /// Offsets before the start offset are ignored, as in Kafka.
-    pub(super) fn acknowledge(
-        &mut self,
-        member: &str,
-        acks: &[Ack],
-        settings: &ShareSettings,
-        now_ms: u64,
-    ) -> Result<(), QueueError> {
-        let start = self.start();
-        for Ack { offsets, kind } in acks {
-            let offsets = offsets.start.max(start)..offsets.end.max(start);
-            let held = self.acquired.within(offsets.clone()).filter(|it| *it.1.member == *member);
-            let held_count: u64 = held.map(|(part, _)| part.end - part.start).sum();
-            let is_allowed = *kind != AckKind::Renew || settings.renew_enabled;
-            if held_count < offsets.end.saturating_sub(offsets.start) || !is_allowed {
-                return Err(QueueError::InvalidRecordState);
-            }
+    /// Keeps the start of a job's error, in case that the job becomes a dead letter.
+    pub(super) fn note_error(&mut self, offset: u64, error: &str) {
+        let end = (0..=ERROR_SIZE).rfind(|it| error.is_char_boundary(*it)).unwrap_or(0);
+        if self.errors.len() >= MAX_ERRORS {
+            let mut offsets = self.errors.keys().copied();
+            let Some(other) = offsets.find(|it| self.archiving.get(*it).is_none()) else { return };
+            self.errors.remove(&other);
         }
-        for Ack { offsets, kind } in acks {
-            let mut from = offsets.start;
-            while from < offsets.end
-                && let Some((part, lock)) = self.acquired.pop(from..offsets.end)
-            {
-                from = part.end;
-                match kind {
-                    AckKind::Accept | AckKind::Gap => self.ended.push(part),
-                    AckKind::Release => self.release(part, lock.attempts, settings, now_ms),
-                    AckKind::Reject => self.archive(part, lock.attempts, true, settings),
-                    AckKind::Renew => {
-                        let expiry_ms = now_ms + settings.lock_duration_ms;
-                        self.lock(part, Lock { expiry_ms, ..lock });
-                    }
-                }
-            }
-            self.is_dirty |= *kind != AckKind::Renew;
-        }
-        Ok(())
-    }
-
-    pub(super) fn release_member(&mut self, member: &str, settings: &ShareSettings, now_ms: u64) {
-        let is_all = is_planted(PlantedBug::AllLocksReleased);
-        for (offsets, lock) in self.acquired.extract(|lock| *lock.member == *member || is_all) {
-            let attempts = Attempts { is_abandoned: true, ..lock.attempts };
-            self.release(offsets, attempts, settings, now_ms);
-        }
+        self.errors.insert(offset, error[..end].into());
     }
 
     /// Releases expired locks, and makes records available whose backoff has passed.
@@ -184,7 +219,13 @@ impl Records {
             return;
         }
         for (offsets, lock) in self.acquired.extract(|lock| lock.expiry_ms <= now_ms) {
-            self.release(offsets, lock.attempts, settings, now_ms);
+            match lock.holder {
+                Holder::Member(_, Term::Ending) => self.undo_delivery(offsets, lock.attempts),
+                Holder::Member(..) => self.release(offsets, lock.attempts, None, settings, now_ms),
+                Holder::Receive { .. } => {
+                    self.release(offsets, lock.attempts, Some(0), settings, now_ms);
+                }
+            }
         }
         for (offsets, retry) in self.retrying.extract(|retry| retry.due_ms <= now_ms) {
             self.make_available(offsets, retry.attempts);
@@ -194,10 +235,12 @@ impl Records {
         self.timer_ms = next.unwrap_or(u64::MAX).max(now_ms + TIMER_INTERVAL_MS);
     }
 
-    fn release(
+    /// Ends a failed delivery. Without a delay, the group's backoff applies.
+    pub(super) fn release(
         &mut self,
         offsets: Range<u64>,
         attempts: Attempts,
+        delay_ms: Option<u64>,
         settings: &ShareSettings,
         now_ms: u64,
     ) {
@@ -206,15 +249,23 @@ impl Records {
             return self.archive(offsets, attempts, false, settings);
         }
         let factor = 2u64.saturating_pow(attempts.count.saturating_sub(1).into());
-        match settings.retry_backoff_ms.saturating_mul(factor).min(settings.retry_backoff_max_ms) {
+        let backoff_ms = settings.retry_backoff_ms.saturating_mul(factor);
+        match delay_ms.unwrap_or(backoff_ms.min(settings.retry_backoff_max_ms)) {
             0 => self.make_available(offsets, attempts),
             _ if is_planted(PlantedBug::BackoffIgnored) => self.make_available(offsets, attempts),
-            backoff_ms => {
-                let due_ms = now_ms.saturating_add(backoff_ms);
+            delay_ms => {
+                let due_ms = now_ms.saturating_add(delay_ms);
                 self.timer_ms = self.timer_ms.min(due_ms);
                 self.retrying.insert(offsets, Retry { due_ms, attempts });
             }
         }
+    }
+
+    /// Ends a delivery without counting it.
+    pub(super) fn undo_delivery(&mut self, offsets: Range<u64>, attempts: Attempts) {
+        let count = attempts.count.saturating_sub(1);
+        self.make_available(offsets, Attempts { count, ..attempts });
+        self.is_dirty = true;
     }
 
     fn make_available(&mut self, offsets: Range<u64>, attempts: Attempts) {
@@ -222,7 +273,7 @@ impl Records {
         self.returned.push(offsets);
     }
 
-    fn archive(
+    pub(super) fn archive(
         &mut self,
         offsets: Range<u64>,
         attempts: Attempts,
@@ -233,11 +284,16 @@ impl Records {
         if settings.dead_letters.is_some() {
             let failure = Failure { delivery_count: attempts.count, is_rejected };
             self.archiving.insert(offsets.clone(), failure);
+            self.archived.push(offsets.clone());
         }
-        self.ended.push(offsets);
+        self.finish(offsets);
     }
 }
 
-pub(super) fn delivery_limit(settings: &ShareSettings) -> u8 {
-    u8::try_from(settings.delivery_count_limit).unwrap_or(u8::MAX)
+/// Without a limit, it is above every delivery count.
+pub(super) fn delivery_limit(settings: &ShareSettings) -> u16 {
+    match settings.delivery_count_limit {
+        UNLIMITED_DELIVERIES.. => u16::MAX,
+        limit => limit,
+    }
 }

@@ -6,12 +6,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use synod_cluster::reply::Reply;
 use synod_cluster::state_log::{Request, Unserved};
-use synod_groups::groups::partition_state::ResumeDeadLetters;
 use synod_log::key::PartitionKey;
-use synod_replica::calls::{Call, Calls};
 use synod_wire::ErrorCode;
+use synod_wire::jobs::ACKNOWLEDGE_UNUSED;
 
-use super::Fetch;
+use super::{Change, Fetch, Updated};
 
 /// A request of one group to the leader of a partition.
 #[derive(Debug)]
@@ -30,58 +29,67 @@ pub enum Action {
         /// because it may have been reset while the group was empty.
         is_new: bool,
     },
-    /// Apply all of these acknowledgements or none. The response waits until they are durable.
-    Acknowledge { member: Arc<str>, acks: Vec<Ack>, reply: Reply<Result<(), QueueError>> },
+    /// See [`Watch`](super::Watch).
+    Watch { reply: Reply<Result<bool, QueueError>> },
+    /// The response waits until the change is durable.
+    Update { change: Change, reply: Reply<Result<Updated, QueueError>> },
     /// Release all records that a member holds, because its session has ended.
-    Release { member: Arc<str> },
-    /// Load the share partition without a fetch, because it has unwritten dead letters.
+    Release {
+        member: Arc<str>,
+        /// The member has closed the session, and has not just lost its connection.
+        is_clean: bool,
+    },
+    /// Load the share partition without a fetch, because it has locks or unwritten dead letters.
     Resume,
     /// Report the counts; `None` if the share partition is not loaded.
     Describe { reply: Reply<Result<Option<Description>, QueueError>> },
 }
 
-impl Request for QueueRequest {
-    fn refuse(self: Box<Self>, _: Unserved) {
-        const ERROR: QueueError = QueueError::NotLeader;
-        match self.action {
-            Action::Acquire { fetch, .. } => fetch.fail(self.key, ERROR),
-            Action::Acknowledge { reply, .. } => reply.send(Err(ERROR)),
-            Action::Describe { reply } => reply.send(Err(ERROR)),
+impl Action {
+    /// The acknowledgements of a share session.
+    pub fn acknowledge(
+        member: Arc<str>,
+        acks: Vec<Ack>,
+        reply: Reply<Result<(), QueueError>>,
+    ) -> Action {
+        let change = Change::Acknowledge { member, acks, is_in_session: true };
+        Action::Update { change, reply: reply.map(|result: Result<Updated, _>| result.map(drop)) }
+    }
+
+    pub(super) fn fail(self, key: PartitionKey, error: QueueError) {
+        match self {
+            Action::Acquire { fetch, .. } => fetch.fail(key, error),
+            Action::Watch { reply } => reply.send(Err(error)),
+            Action::Update { reply, .. } => reply.send(Err(error)),
+            Action::Describe { reply } => reply.send(Err(error)),
             Action::Release { .. } | Action::Resume => {}
         }
     }
 }
 
-/// The call that serves a group coordinator's reminder.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct Resume(ResumeDeadLetters);
-
-impl Call for Resume {
-    const KIND: i16 = ResumeDeadLetters::KIND;
-    type Response = ();
-
-    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<()>) {
-        calls.serve(key, QueueRequest { key, group: self.0.group.into(), action: Action::Resume });
-        reply.send(());
+impl Request for QueueRequest {
+    fn refuse(self: Box<Self>, _: Unserved) {
+        self.action.fail(self.key, QueueError::NotLeader);
     }
 }
 
 /// One acknowledgement for consecutive offsets. Those of a request ascend and do not overlap.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ack {
     pub offsets: Range<u64>,
     pub kind: AckKind,
 }
 
 /// Kafka's acknowledge types, with their numbers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AckKind {
     Gap = 0,
     Accept = 1,
     Release = 2,
     Reject = 3,
     Renew = 4,
+    /// Synod's own: a release that does not count as a delivery.
+    Unused = ACKNOWLEDGE_UNUSED as isize,
 }
 
 impl Ack {
@@ -95,7 +103,7 @@ impl Ack {
         last: i64,
         types: &[i8],
     ) -> Result<(), QueueError> {
-        use AckKind::{Accept, Gap, Reject, Release, Renew};
+        use AckKind::{Accept, Gap, Reject, Release, Renew, Unused};
         if first < 0 || last < first {
             return Err(QueueError::InvalidRequest);
         }
@@ -106,7 +114,7 @@ impl Ack {
             return Err(QueueError::InvalidRequest);
         }
         for same in types.chunk_by(|a, b| a == b) {
-            let mut kinds = [Gap, Accept, Release, Reject, Renew].into_iter();
+            let mut kinds = [Gap, Accept, Release, Reject, Renew, Unused].into_iter();
             let kind = kinds.find(|it| *it as i8 == same[0]).ok_or(QueueError::InvalidRequest)?;
             let next = if is_for_each { start + same.len() as u64 } else { end };
             acks.push(Ack { offsets: start..next, kind });
@@ -135,7 +143,7 @@ pub struct Description {
     pub dead_letter_error: Option<String>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum QueueError {
     /// An acknowledgement that gets this error may or may not have been stored.
     #[error("this broker does not lead the partition")]
@@ -147,7 +155,7 @@ pub enum QueueError {
     #[error("the group's offsets were reset or deleted")]
     Reset,
     /// The acknowledgement may still become durable.
-    #[error("the group coordinator has not stored the acknowledgement in time")]
+    #[error("the group coordinator has not stored the queue's state in time")]
     TimedOut,
     #[error("the broker has reached its memory limit for share groups; raise memory.queues")]
     MemoryLimit,

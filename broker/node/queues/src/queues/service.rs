@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use synod_cluster::kafka_config::{ConfigView, ShareSettings, StaticConfigs, TopicConfig};
-use synod_cluster::metadata::{BrokerId, TopicId};
+use synod_cluster::metadata::{BrokerId, JOB_LEVEL, TopicId};
 use synod_cluster::state_log::Unserved;
 use synod_groups::groups::partition_state::StateError;
 use synod_log::key::PartitionKey;
 use synod_replica::attached::{Attached, AttachedKind, Context, Next};
-use synod_replica::calls::{Caller, Port};
+use synod_replica::calls::{Append, AppendAccepted, Caller, Port};
 use synod_replica::memory::{Budget, Charge};
 
-use super::context::{Command, Event, Leadership, Settings, Step, Target};
+use super::context::{Command, Event, Settings, Step, Target};
 use super::share_partition::{BASE_SIZE, SharePartition};
 use super::{Action, QueueError, QueueRequest};
 
@@ -20,9 +20,6 @@ use super::{Action, QueueError, QueueRequest};
 /// share partition counts for.
 const TURN_EFFORT: usize = 4 << 20;
 const STEP_EFFORT: usize = 2048;
-
-/// Delay before a quorum is asked again that did not confirm the leadership.
-const CONFIRM_RETRY_MS: u64 = 20;
 
 /// The share partitions of one broker.
 pub fn kind(broker: BrokerId, statics: Arc<StaticConfigs>, budget: Arc<Budget>) -> AttachedKind {
@@ -37,7 +34,7 @@ type Group = Arc<str>;
 pub(super) struct Queues {
     broker: BrokerId,
     statics: Arc<StaticConfigs>,
-    caller: Caller<Response>,
+    caller: Caller<(Group, Event)>,
     key: PartitionKey,
     round: u32,
     charge: Charge,
@@ -49,11 +46,6 @@ pub(super) struct Queues {
     floors: BTreeMap<Group, u64>,
     /// The high watermark and the last stable offset at the last step.
     ends: (u64, u64),
-    leadership: Leadership,
-    /// Groups by the confirmation that they wait for, ascending.
-    unconfirmed: VecDeque<(u64, Group)>,
-    /// When a quorum may be asked next; `u64::MAX` while it is being asked.
-    confirm_ms: u64,
     effort: usize,
 }
 
@@ -65,12 +57,6 @@ struct Loaded {
     is_ready: bool,
     wake_ms: u64,
     size: u64,
-}
-
-#[derive(Debug)]
-enum Response {
-    Event(Group, Event),
-    Confirmed(Option<u64>),
 }
 
 enum Input {
@@ -87,16 +73,10 @@ impl Attached for Queues {
         if !self.groups.contains_key(&group) {
             let is_admitted = || self.charge.budget().admits_new(&group, BASE_SIZE as u64);
             match action {
-                Action::Acquire { fetch, .. } if !is_admitted() => {
-                    return fetch.fail(self.key, QueueError::MemoryLimit);
-                }
-                Action::Resume if !is_admitted() => return,
-                Action::Acquire { .. } | Action::Resume => {}
-                Action::Acknowledge { reply, .. } => {
-                    return reply.send(Err(QueueError::InvalidRecordState));
-                }
                 Action::Describe { reply } => return reply.send(Ok(None)),
                 Action::Release { .. } => return,
+                _ if !is_admitted() => return action.fail(self.key, QueueError::MemoryLimit),
+                _ => {}
             }
             let size = BASE_SIZE as u64;
             self.charge.set(self.charge.size() + size);
@@ -110,15 +90,11 @@ impl Attached for Queues {
     fn step(&mut self, context: &Context<'_>) -> Next {
         let now_ms = context.now.mono_ms;
         self.effort = TURN_EFFORT;
-        while let Some(response) = self.caller.poll() {
-            match response {
-                Response::Event(group, event) => self.run(&group, Input::Event(event), context),
-                Response::Confirmed(number) => self.handle_confirmed(number, now_ms),
-            }
+        while let Some((group, event)) = self.caller.poll() {
+            self.run(&group, Input::Event(event), context);
         }
         let ends = (context.view.high_watermark(), context.view.last_stable_offset());
         if std::mem::replace(&mut self.ends, ends) != ends {
-            self.leadership.heard_ms = now_ms;
             std::mem::take(&mut self.waiting).iter().for_each(|group| self.schedule(group));
         }
         while self.timers.first().is_some_and(|(time_ms, _)| *time_ms <= now_ms)
@@ -131,16 +107,7 @@ impl Attached for Queues {
         {
             self.run(&group, Input::Step, context);
         }
-        let mut wake_ms = self.timers.first().map_or(u64::MAX, |(time_ms, _)| *time_ms);
-        let wanted = self.leadership.wanted;
-        if wanted > self.leadership.confirmed {
-            if now_ms >= self.confirm_ms {
-                self.confirm_ms = u64::MAX;
-                let respond = move |leads: bool| Response::Confirmed(leads.then_some(wanted));
-                self.caller.confirm(self.key, self.round, respond);
-            }
-            wake_ms = wake_ms.min(self.confirm_ms);
-        }
+        let wake_ms = self.timers.first().map_or(u64::MAX, |(time_ms, _)| *time_ms);
         match (self.groups.is_empty(), self.ready.is_empty()) {
             (true, _) => Next::Stop,
             (false, true) => Next::At(wake_ms),
@@ -178,9 +145,6 @@ impl Queues {
             waiting: BTreeSet::new(),
             floors: BTreeMap::new(),
             ends: (context.view.high_watermark(), context.view.last_stable_offset()),
-            leadership: Leadership::default(),
-            unconfirmed: VecDeque::new(),
-            confirm_ms: 0,
             effort: 0,
         }
     }
@@ -188,17 +152,6 @@ impl Queues {
     fn schedule(&mut self, group: &Group) {
         if self.groups.get_mut(group).is_some_and(|it| !std::mem::replace(&mut it.is_ready, true)) {
             self.ready.push_back(group.clone());
-        }
-    }
-
-    fn handle_confirmed(&mut self, number: Option<u64>, now_ms: u64) {
-        let Some(number) = number else { return self.confirm_ms = now_ms + CONFIRM_RETRY_MS };
-        (self.leadership.confirmed, self.leadership.heard_ms) = (number, now_ms);
-        self.confirm_ms = 0;
-        while self.unconfirmed.front().is_some_and(|(wanted, _)| *wanted <= number)
-            && let Some((_, group)) = self.unconfirmed.pop_front()
-        {
-            self.schedule(&group);
         }
     }
 
@@ -210,13 +163,12 @@ impl Queues {
                 ConfigView { image: context.image, statics: &self.statics, broker: self.broker };
             loaded.partition.settings = settings(group, self.key, &view);
         }
-        let (wanted, is_step) = (self.leadership.wanted, matches!(input, Input::Step));
+        let is_step = matches!(input, Input::Step);
         let mut step = Step {
             log: context.view.log(),
             high_watermark: context.view.high_watermark(),
             stable_end: context.view.last_stable_offset(),
             now: context.now,
-            leadership: &mut self.leadership,
             effort: self.effort,
             max_size: max_size(self.charge.budget()),
             wake_ms: u64::MAX,
@@ -228,9 +180,6 @@ impl Queues {
             Input::Step => loaded.partition.step(&mut step),
         }
         let Step { effort, wake_ms, commands, .. } = step;
-        if self.leadership.wanted > wanted {
-            self.unconfirmed.push_back((self.leadership.wanted, group.clone()));
-        }
         commands.into_iter().for_each(|command| self.execute(group.clone(), command));
         if is_step {
             self.effort = effort.saturating_sub(STEP_EFFORT);
@@ -267,7 +216,7 @@ impl Queues {
         const FAILED: StateError = StateError::Unavailable;
         let caller = &self.caller;
         let coordinator = caller.calls().group_coordinator(&group);
-        let respond = move |event| Response::Event(group, event);
+        let respond = move |event| (group, event);
         match (command, coordinator) {
             (Command::Read(read), Some(key)) => {
                 caller.call(key, read, |it| respond(Event::Read(it.unwrap_or(Err(FAILED)))));
@@ -278,7 +227,11 @@ impl Queues {
             (Command::Read(_), None) => caller.spawn(|| respond(Event::Read(Err(FAILED)))),
             (Command::Write(_), None) => caller.spawn(|| respond(Event::Written(Err(FAILED)))),
             (Command::Append { key, batch, epoch }, _) => {
-                caller.append(key, batch, move |result| respond(Event::Appended { epoch, result }));
+                let reply = caller.reply(move |result| respond(Event::Appended { epoch, result }));
+                match caller.calls().image().has_level(JOB_LEVEL) {
+                    true => caller.calls().append(key, AppendAccepted(batch), reply),
+                    false => caller.calls().append(key, Append(batch), reply),
+                }
             }
             (Command::Spawn(work), _) => caller.spawn(|| respond(work())),
         }
@@ -289,12 +242,19 @@ fn settings(group: &str, key: PartitionKey, view: &ConfigView<'_>) -> Settings {
     let share = ShareSettings::new(group, view);
     let topic = view.image.topic_by_id(TopicId::of(key)).map(|it| it.name.clone());
     let target = share.dead_letters.as_ref().and_then(|it| it.target(view.image));
-    let target = target.and_then(|topic| {
+    // In their own topic, dead letters would be delivered and copied without end.
+    let target = target.filter(|topic| topic.id != TopicId::of(key)).and_then(|topic| {
         let index = key.partition.checked_rem(u32::try_from(topic.partitions.len()).ok()?)?;
-        let max_batch_size = TopicConfig::new(topic, view).max_batch_size as usize;
-        Some(Target { key: topic.id.partition(index), max_batch_size })
+        let config = TopicConfig::new(topic, view);
+        let (max_batch_size, is_compacted) = (config.max_batch_size as usize, config.compact);
+        Some(Target { key: topic.id.partition(index), max_batch_size, is_compacted })
     });
-    Settings { share, topic: topic.unwrap_or_default(), target }
+    Settings {
+        share,
+        topic: topic.unwrap_or_default(),
+        target,
+        stores_locks: view.image.has_level(JOB_LEVEL),
+    }
 }
 
 /// Share partitions grow freely in the first half of the budget. After that each is limited to a

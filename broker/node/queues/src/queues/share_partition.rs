@@ -1,9 +1,6 @@
 //! One group's share of one partition, as a state machine: requests and events go in, responses and
 //! commands come out.
 
-use std::collections::VecDeque;
-use std::sync::Arc;
-
 use synod_cluster::kafka_config::OffsetReset;
 use synod_cluster::limits::DECOMPRESSED_SIZE;
 use synod_cluster::metadata::TopicId;
@@ -15,15 +12,15 @@ use synod_log::key::PartitionKey;
 use synod_wire::ErrorCode;
 use synod_wire::batch::Batches;
 
-use super::cache::{Cache, Stall};
+use super::cache::Cache;
 use super::context::{Command, Event, Settings, Step};
 use super::dead_letters::{Archiver, describe};
 use super::fetch::Waiter;
-use super::linger::Linger;
 use super::queue::{Queue, Search};
 use super::records::Records;
-use super::store::Store;
-use super::{Ack, AckKind, Action, Description, QueueError};
+use super::store::{RESPONSE_TIMEOUT_MS, Store};
+use super::waiting::Waiting;
+use super::{Action, Change, Description, QueueError, Updated};
 
 /// Memory of a share partition without records.
 pub(super) const BASE_SIZE: usize = 4096;
@@ -44,20 +41,16 @@ pub(super) struct SharePartition {
     queue: Option<Queue>,
     archiver: Archiver,
     cache: Cache,
-    linger: Linger,
-    /// In the order of their arrival.
-    waiters: VecDeque<Waiter>,
+    waiting: Waiting,
+    /// Updates and releases that wait for the state, with their deadlines.
+    deferred: Vec<(u64, Action)>,
     /// The call that later fetches wait for: it notices a reset before their session began.
     session_call: u64,
-    /// The write that all fetches wait for.
-    required_call: u64,
     /// The high watermark when the fetch arrived that loads the state: the start for `latest`.
     latest: u64,
     is_finding_start: bool,
-    /// The state is wanted for its dead letters, until the next read ends.
+    /// The state is wanted for its locks or dead letters, until the next read ends.
     is_resuming: bool,
-    /// An earlier leader may have delivered the records before this offset.
-    inherited_end: u64,
     requested_ms: u64,
     maintenance_ms: u64,
 }
@@ -72,14 +65,12 @@ impl SharePartition {
             queue: None,
             archiver: Archiver::default(),
             cache: Cache::default(),
-            linger: Linger::default(),
-            waiters: VecDeque::new(),
+            waiting: Waiting::default(),
+            deferred: Vec::new(),
             session_call: 0,
-            required_call: 0,
             latest: 0,
             is_finding_start: false,
             is_resuming: false,
-            inherited_end: 0,
             requested_ms: now_ms,
             maintenance_ms: now_ms + MAINTENANCE_MS,
         }
@@ -91,7 +82,7 @@ impl SharePartition {
     }
 
     pub(super) fn has_waiters(&self) -> bool {
-        !self.waiters.is_empty()
+        !self.waiting.is_empty() || !self.deferred.is_empty()
     }
 
     /// The first offset whose record is still to be copied to the dead-letter topic.
@@ -116,58 +107,54 @@ impl SharePartition {
 
     pub(super) fn handle(&mut self, action: Action, step: &mut Step<'_>) {
         let now_ms = step.now.mono_ms;
-        match action {
-            Action::Acquire { fetch, is_new } => {
-                self.requested_ms = now_ms;
-                if self.queue.is_some() || !(self.store.is_calling || self.store.is_failing()) {
-                    self.latest = step.high_watermark;
-                }
+        if !matches!(action, Action::Resume | Action::Describe { .. }) {
+            self.requested_ms = now_ms;
+        }
+        if self.queue.is_some() || !(self.store.is_calling || self.store.is_failing()) {
+            self.latest = step.high_watermark;
+        }
+        match (action, &mut self.queue) {
+            (Action::Acquire { fetch, is_new }, _) => {
                 if is_new {
                     self.session_call = self.store.next_call();
                 }
                 self.store.check(is_new, now_ms);
                 let mut waiter = Waiter::new(fetch, self.key, now_ms);
-                (waiter.call, waiter.confirmation) = (self.session_call, step.leadership.request());
-                self.waiters.push_back(waiter);
+                waiter.call = self.session_call;
+                self.waiting.fetches.push_back(waiter);
             }
-            Action::Acknowledge { member, acks, reply } => {
-                self.requested_ms = now_ms;
-                self.acknowledge(&member, &acks, reply, now_ms);
+            (Action::Watch { reply }, _) => {
+                self.store.check(false, now_ms);
+                self.waiting.watch(reply, now_ms);
             }
-            Action::Release { member } => {
-                if let Some(queue) = &mut self.queue {
-                    queue.records.release_member(&member, &self.settings.share, now_ms);
-                }
+            (Action::Update { change, reply }, Some(queue)) => {
+                let result = queue.apply(change, &self.settings.share, step);
+                self.respond(result, reply, now_ms);
             }
-            Action::Resume if self.queue.is_some() || self.store.is_calling => {}
-            Action::Resume => (self.is_resuming, self.latest) = (true, step.high_watermark),
-            Action::Describe { reply } => reply.send(Ok(self.describe(step.high_watermark))),
+            (Action::Release { member, is_clean }, Some(queue)) => {
+                queue.records.release_member(&member, is_clean, &self.settings.share, now_ms);
+            }
+            (Action::Release { .. }, None) if !self.store.is_calling => {}
+            (action @ (Action::Update { .. } | Action::Release { .. }), None) => {
+                self.deferred.push((now_ms + RESPONSE_TIMEOUT_MS, action));
+            }
+            (Action::Resume, queue) => {
+                self.is_resuming |= queue.is_none() && !self.store.is_calling
+            }
+            (Action::Describe { reply }, _) => reply.send(Ok(self.describe(step.high_watermark))),
         }
     }
 
-    fn acknowledge(
+    fn respond(
         &mut self,
-        member: &Arc<str>,
-        acks: &[Ack],
-        reply: Reply<Result<(), QueueError>>,
+        result: Result<Updated, QueueError>,
+        reply: Reply<Result<Updated, QueueError>>,
         now_ms: u64,
     ) {
-        let Some(Queue { records, .. }) = &mut self.queue else {
-            return reply.send(Err(QueueError::InvalidRecordState));
-        };
-        let delivered_end = records.end.max(self.inherited_end);
-        if acks.last().is_some_and(|it| it.offsets.end > delivered_end)
-            && records.unfinished_count() > 0
-        {
-            return reply.send(Err(QueueError::InvalidRequest));
+        if result.is_err() || is_planted(PlantedBug::AckConfirmedEarly) {
+            return reply.send(result);
         }
-        match records.acknowledge(member, acks, &self.settings.share, now_ms) {
-            Ok(()) if is_planted(PlantedBug::AckConfirmedEarly) => reply.send(Ok(())),
-            Ok(()) if acks.iter().any(|it| it.kind != AckKind::Renew) => {
-                self.store.confirm(reply, now_ms);
-            }
-            result => reply.send(result),
-        }
+        self.store.confirm(reply.map(|stored: Result<(), _>| stored.and(result)), None, now_ms);
     }
 
     fn describe(&self, high_watermark: u64) -> Option<Description> {
@@ -199,12 +186,9 @@ impl SharePartition {
                 self.store.handle_success(now_ms);
             }
             Event::Written(Ok(())) => {
-                let ended = self.store.handle_success(now_ms);
-                let Some(Queue { records, order }) = &mut self.queue else { return };
-                order.iter_mut().for_each(|it| it.handle_ended(&ended, records, now_ms));
-                for offsets in ended {
-                    self.archiver.handle_durable(offsets, records);
-                }
+                let archived = self.store.handle_success(now_ms);
+                let Some(Queue { records, .. }) = &self.queue else { return };
+                archived.into_iter().for_each(|it| self.archiver.handle_durable(it, records));
             }
             Event::Read(Err(StateError::StaleEpoch))
             | Event::Written(Err(StateError::StaleEpoch)) => {
@@ -244,7 +228,12 @@ impl SharePartition {
     fn load(&mut self, read: &StateRead, step: &mut Step<'_>) {
         self.store.adopt(read);
         let Some(state) = &read.state else {
+            let is_finish =
+                |it: &Action| matches!(it, Action::Update { change: Change::Finish(_), .. });
             return match self.settings.share.offset_reset {
+                _ if self.deferred.iter().any(|it| is_finish(&it.1)) => {
+                    self.begin(step.log.start())
+                }
                 OffsetReset::Latest => self.begin(self.latest),
                 OffsetReset::Earliest => self.begin(step.log.start()),
                 OffsetReset::ByDuration { ms } => {
@@ -256,7 +245,8 @@ impl SharePartition {
                 }
             };
         };
-        let Some(mut records) = Records::decode(state.start_offset, &state.data, step.now) else {
+        let Some((mut records, round)) = Records::decode(state.start_offset, &state.data, step.now)
+        else {
             tracing::error!(
                 group = %self.store.key.group, topic = %self.settings.topic,
                 partition = self.key.partition,
@@ -265,29 +255,53 @@ impl SharePartition {
             );
             return self.stop(QueueError::Storage);
         };
+        let end = step.log.end_as_of(round);
+        if records.end > end {
+            tracing::warn!(
+                group = %self.store.key.group, topic = %self.settings.topic,
+                partition = self.key.partition, stored = records.end, offset = end,
+                "a share group's position is beyond the records that its partition has kept; \
+                 continuing at an earlier offset"
+            );
+            records.truncate(end);
+        }
         records.dead_count = state.counts.dead;
+        // The state must name a round before this leader's records can be lost.
+        records.is_dirty |= round == u32::MAX && self.settings.stores_locks;
         self.archiver.handle_durable(0..u64::MAX, &records);
-        self.inherited_end = if state.data.is_empty() { 0 } else { step.high_watermark };
-        self.queue = Some(Queue { records, order: None });
+        let inherited_end = if state.data.is_empty() { 0 } else { step.high_watermark };
+        self.queue = Some(Queue { records, inherited_end, ..Queue::default() });
     }
 
-    /// Starts a new state. Nothing is delivered before it is durable, because the next leader might
-    /// choose a later start.
+    /// Starts a new state, and stores it at once: the next leader might choose a later start.
     fn begin(&mut self, start: u64) {
         let records = Records { end: start, is_dirty: true, ..Records::default() };
-        self.queue = Some(Queue { records, order: None });
-        self.required_call = self.store.next_call();
+        self.queue = Some(Queue { records, ..Queue::default() });
     }
 
     fn unload(&mut self, error: QueueError) {
-        (self.queue, self.archiver, self.inherited_end) = (None, Archiver::default(), 0);
+        (self.queue, self.archiver) = (None, Archiver::default());
         self.store.abandon(error);
     }
 
     /// Drops the state, and fails all requests that wait.
     pub(super) fn stop(&mut self, error: QueueError) {
         self.unload(error);
-        self.waiters.drain(..).for_each(|mut waiter| waiter.fail(error));
+        self.waiting.fail(error);
+        self.deferred.drain(..).for_each(|(_, action)| action.fail(self.key, error));
+    }
+
+    fn step_deferred(&mut self, step: &mut Step<'_>) {
+        for (deadline_ms, action) in std::mem::take(&mut self.deferred) {
+            if self.queue.is_some() {
+                self.handle(action, step);
+            } else if deadline_ms <= step.now.mono_ms {
+                action.fail(self.key, QueueError::TimedOut);
+            } else {
+                step.wake_at(deadline_ms);
+                self.deferred.push((deadline_ms, action));
+            }
+        }
     }
 
     /// Does what the requests, the events and the time since the last step lead to.
@@ -298,10 +312,9 @@ impl SharePartition {
             self.cache.trim(false);
         }
         step.wake_at(self.maintenance_ms);
+        self.step_deferred(step);
         if let Some(queue) = &mut self.queue {
-            if queue.update(&self.settings.share, step) {
-                self.required_call = self.store.next_call();
-            }
+            queue.update(&self.settings.share, step);
             // Only a write shows that a group with unwritable dead letters was deleted.
             queue.records.is_dirty |= is_maintenance && !queue.records.archiving.is_empty();
             self.archiver.step(
@@ -312,78 +325,17 @@ impl SharePartition {
                 step,
             );
         }
-        let (mut waiters, mut is_drained) = (std::mem::take(&mut self.waiters), false);
-        waiters
-            .retain_mut(|waiter| !waiter.is_closed() && self.serve(waiter, &mut is_drained, step));
-        self.waiters = waiters;
+        let mut search = Search { cache: &mut self.cache, settings: &self.settings.share, step };
+        self.waiting.step(self.queue.as_mut(), &mut self.store, &mut search);
         self.cache.trim(step.may_cache());
         let may_read = (self.has_waiters() || self.is_resuming) && !self.is_finding_start;
-        let state = self.queue.as_mut().map(|Queue { records, order }| {
-            if order.as_mut().is_some_and(|it| std::mem::take(&mut it.has_new_gap)) {
-                (records.is_dirty, self.required_call) = (true, self.store.next_call());
-            }
+        let state = self.queue.as_mut().map(|Queue { records, .. }| {
             step.wake_at(records.timer_ms);
             let counts = counts(records, &self.archiver);
             (records, counts)
         });
+        self.store.stores_locks = self.settings.stores_locks;
         self.store.step(state, may_read, step);
-    }
-
-    /// Gives a fetch its records if there are any. Returns whether it goes on waiting.
-    fn serve(&mut self, waiter: &mut Waiter, is_drained: &mut bool, step: &mut Step<'_>) -> bool {
-        // While acknowledgements cannot be stored, more deliveries would only be repeated later.
-        if self.store.is_failing() {
-            waiter.visit();
-            return true;
-        }
-        let is_admitted = self.store.succeeded >= waiter.call.max(self.required_call)
-            && step.leadership.has_confirmed(waiter.confirmation);
-        let Some(queue) = self.queue.as_mut().filter(|_| is_admitted) else { return true };
-        let (settings, now_ms) = (&self.settings.share, step.now.mono_ms);
-        let unseen = step.high_watermark.saturating_sub(queue.records.end);
-        let backlog = queue.records.available.offset_count() + unseen;
-        if now_ms < self.linger.until_ms() && backlog > 0 && waiter.can_wait_for_more(backlog) {
-            step.wake_at(self.linger.until_ms());
-            waiter.visit();
-            return true;
-        }
-        let search = &mut Search { cache: &mut self.cache, settings, step };
-        let found = match *is_drained || queue.free_locks(settings) == 0 {
-            true => Ok(None),
-            false => queue.next(0..u64::MAX, search),
-        };
-        let stall = match found {
-            Ok(None) => {
-                *is_drained = true;
-                None
-            }
-            Ok(Some(_)) if !search.step.leadership.is_recent(now_ms) => {
-                waiter.confirmation = search.step.leadership.request();
-                return true;
-            }
-            Ok(Some(_)) => {
-                let Some(claim) = waiter.claim(now_ms) else {
-                    search.step.wake_at(now_ms + 1);
-                    return true;
-                };
-                let delivery = queue.acquire(waiter.member(), claim, search);
-                let count = delivery.acquired.record_count();
-                waiter.complete(delivery.acquired, delivery.is_alone);
-                if count > 0 {
-                    self.linger.handle_delivered(count, now_ms);
-                    waiter.visit();
-                    return false;
-                }
-                delivery.stall
-            }
-            Err(stall) => Some(stall),
-        };
-        match stall {
-            None => waiter.visit(),
-            Some(Stall::Pending) => {}
-            Some(Stall::Unreadable) => waiter.fail(QueueError::Storage),
-        }
-        stall != Some(Stall::Unreadable)
     }
 }
 

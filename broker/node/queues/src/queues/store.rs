@@ -1,23 +1,24 @@
 //! The calls that read and write the state of a share partition at its group coordinator.
 //!
 //! One call is in flight at a time, and each write holds the whole state. So one write covers all
-//! acknowledgements that arrived during the previous one, and a failed write is simply followed by
-//! the next.
+//! locks and acknowledgements since the previous one, and a failed write is simply followed by the
+//! next.
 
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::sync::Arc;
 
 use synod_cluster::reply::Reply;
 use synod_groups::groups::partition_state::{
     PartitionState, ReadState, StateCounts, StateKey, StateRead, WriteState,
 };
 
-use super::QueueError;
 use super::context::{Command, Step};
 use super::records::Records;
+use super::{AcquiredRange, QueueError};
 
-/// Longest time for which an acknowledgement waits for its write: Kafka's write timeout.
-const ACK_TIMEOUT_MS: u64 = 5000;
+/// Longest time for which a response waits for its write: Kafka's write timeout.
+pub(super) const RESPONSE_TIMEOUT_MS: u64 = 5000;
 
 /// Delay of a write that only updates the start offset or the counts for display.
 const LAZY_WRITE_MS: u64 = 1000;
@@ -29,8 +30,12 @@ const CHECK_INTERVAL_MS: u64 = 10_000;
 const RETRY_STEP_MS: u64 = 10;
 const RETRY_MAX_MS: u64 = 2000;
 
+/// The records that a response delivers to a member.
+pub(super) type Delivered = Option<(Arc<str>, Vec<AcquiredRange>)>;
+
 #[derive(Debug)]
-struct PendingAck {
+struct Pending {
+    delivered: Delivered,
     call: u64,
     deadline_ms: u64,
     reply: Reply<Result<(), QueueError>>,
@@ -40,6 +45,8 @@ struct PendingAck {
 pub(super) struct Store {
     pub(super) key: StateKey,
     round: u32,
+    /// Whether to write the form that has locks.
+    pub(super) stores_locks: bool,
     /// The state epoch, which a reset or a deletion changes.
     pub(super) epoch: u64,
     sequence: u64,
@@ -55,9 +62,9 @@ pub(super) struct Store {
     /// The start offset and the counts of the last write, and when the next one is due.
     shown: (u64, StateCounts),
     lazy_write_ms: Option<u64>,
-    /// The ends of records that the next successful write makes durable.
-    ended: Vec<Range<u64>>,
-    acks: VecDeque<PendingAck>,
+    /// The dead letters that the next successful write makes durable.
+    archived: Vec<Range<u64>>,
+    pending: VecDeque<Pending>,
 }
 
 impl Store {
@@ -65,6 +72,7 @@ impl Store {
         Store {
             key,
             round,
+            stores_locks: false,
             epoch: 0,
             sequence: 0,
             sent: 0,
@@ -75,8 +83,8 @@ impl Store {
             returned_ms: 0,
             shown: Default::default(),
             lazy_write_ms: None,
-            ended: Vec::new(),
-            acks: VecDeque::new(),
+            archived: Vec::new(),
+            pending: VecDeque::new(),
         }
     }
 
@@ -97,24 +105,32 @@ impl Store {
     }
 
     /// Responds when the next call, which must be a write, or a later one has succeeded.
-    pub(super) fn confirm(&mut self, reply: Reply<Result<(), QueueError>>, now_ms: u64) {
-        let (call, deadline_ms) = (self.next_call(), now_ms + ACK_TIMEOUT_MS);
-        self.acks.push_back(PendingAck { call, deadline_ms, reply });
+    pub(super) fn confirm(
+        &mut self,
+        reply: Reply<Result<(), QueueError>>,
+        delivered: Delivered,
+        now_ms: u64,
+    ) {
+        let (call, deadline_ms) = (self.next_call(), now_ms + RESPONSE_TIMEOUT_MS);
+        self.pending.push_back(Pending { delivered, call, deadline_ms, reply });
     }
 
-    /// Times out acknowledgements, and makes the next call. It reads only while the state is
+    /// Times out responses, and makes the next call. It reads only while the state is
     /// wanted, because a read creates a deleted state again.
     pub(super) fn step(
         &mut self,
-        state: Option<(&mut Records, StateCounts)>,
+        mut state: Option<(&mut Records, StateCounts)>,
         may_read: bool,
         step: &mut Step<'_>,
     ) {
         let now_ms = step.now.mono_ms;
-        while self.acks.front().is_some_and(|it| it.deadline_ms <= now_ms) {
-            self.respond(Err(QueueError::TimedOut));
+        while self.pending.front().is_some_and(|it| it.deadline_ms <= now_ms) {
+            let delivered = self.respond(Err(QueueError::TimedOut));
+            if let Some(((member, ranges), (records, _))) = delivered.zip(state.as_mut()) {
+                ranges.iter().for_each(|range| records.cancel(&member, range));
+            }
         }
-        self.acks.front().into_iter().for_each(|it| step.wake_at(it.deadline_ms));
+        self.pending.front().into_iter().for_each(|it| step.wake_at(it.deadline_ms));
         if self.is_calling {
             return;
         }
@@ -154,23 +170,24 @@ impl Store {
         }
         (self.shown, self.lazy_write_ms) = ((start_offset, counts), None);
         records.is_dirty = false;
-        self.ended.append(&mut records.ended);
+        self.archived.append(&mut records.archived);
         // The clock puts it above the writes of an earlier service of this round, which may still
         // be in flight.
         self.sequence = (self.sequence + 1).max(now_ms << 10);
-        let state = PartitionState { start_offset, data: records.encode(step.now), counts };
+        let data = records.encode(step.now, self.stores_locks.then_some(self.round));
+        let state = PartitionState { start_offset, data, counts };
         let Store { round, epoch, sequence, .. } = *self;
         Some(WriteState { key: self.key.clone(), round, epoch, sequence, state })
     }
 
-    /// Returns the records whose end has become durable.
+    /// Returns the dead letters that have become durable.
     pub(super) fn handle_success(&mut self, now_ms: u64) -> Vec<Range<u64>> {
         (self.is_calling, self.failure_count, self.returned_ms) = (false, 0, now_ms);
         self.succeeded = self.sent;
-        while self.acks.front().is_some_and(|it| it.call <= self.succeeded) {
+        while self.pending.front().is_some_and(|it| it.call <= self.succeeded) {
             self.respond(Ok(()));
         }
-        std::mem::take(&mut self.ended)
+        std::mem::take(&mut self.archived)
     }
 
     pub(super) fn handle_failure(&mut self, now_ms: u64) {
@@ -186,13 +203,13 @@ impl Store {
 
     /// Gives up on what is not durable.
     pub(super) fn abandon(&mut self, error: QueueError) {
-        self.ended.clear();
-        self.acks.drain(..).for_each(|it| it.reply.send(Err(error)));
+        self.archived.clear();
+        self.pending.drain(..).for_each(|it| it.reply.send(Err(error)));
     }
 
-    fn respond(&mut self, result: Result<(), QueueError>) {
-        if let Some(ack) = self.acks.pop_front() {
-            ack.reply.send(result);
-        }
+    fn respond(&mut self, result: Result<(), QueueError>) -> Delivered {
+        let Pending { reply, delivered, .. } = self.pending.pop_front()?;
+        reply.send(result);
+        delivered
     }
 }

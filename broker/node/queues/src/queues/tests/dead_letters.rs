@@ -28,9 +28,10 @@ fn dead_letters_have_kafkas_headers_and_the_record_only_if_configured() {
             shown.collect::<Vec<_>>(),
             [
                 "topic=jobs partition=3 offset=1 group=workers delivery.count=1 \
-                 message=Offset rejected by client.",
+                 message=Offset rejected by client. topic.id=BwcHBwcHBwcHBwcHBwcHBw",
                 "topic=jobs partition=3 offset=0 group=workers delivery.count=2 \
-                 message=Offset delivery count exceeded the threshold."
+                 message=Offset delivery count exceeded the threshold. \
+                 topic.id=BwcHBwcHBwcHBwcHBwcHBw"
             ]
         );
         let first = &world.dead[0];
@@ -113,18 +114,17 @@ fn missing_or_full_topic_loses_nothing_and_blocks_no_key() {
 }
 
 #[test]
-fn oversized_record_waits_for_a_larger_limit_and_blocks_no_other() {
+fn oversized_and_keyless_records_reach_a_small_compacted_topic_whole() {
     let mut world = World::new(|it| it.dead_letters = dead_letters(true));
-    world.partition.settings.target = Some(Target { max_batch_size: 1000, ..TARGET });
+    world.partition.settings.target =
+        Some(Target { max_batch_size: 1000, is_compacted: true, ..TARGET });
     for size in [2000, 500, 500] {
         world.value_size = size;
-        world.produce("a");
+        world.produce("-");
     }
     world.fetch("a", 9);
     world.ack("a", &[0, 1, 2], Reject);
-    assert_eq!(world.dead_offsets(), [1, 2]);
-    assert!(world.describe().dead_letter_error.unwrap().contains("max.message.bytes"));
-    world.partition.settings.target = Some(TARGET);
-    world.pass(10_000);
-    assert_eq!((world.dead_offsets(), world.describe().lag), (vec![1, 2, 0], 0));
+    assert_eq!((world.dead_offsets(), world.describe().lag), (vec![0, 1, 2], 0));
+    assert_eq!(world.dead[0].value.as_ref().unwrap().len(), 2000);
+    assert!(world.dead.is_sorted_by(|a, b| a.key.is_some() && a.key < b.key));
 }

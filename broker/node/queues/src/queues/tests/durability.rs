@@ -61,8 +61,9 @@ fn failed_write_is_repeated_and_pauses_deliveries() {
 }
 
 #[test]
-fn failover_keeps_finished_records_and_delivery_counts_but_no_locks() {
+fn below_cluster_version_8_a_failover_keeps_delivery_counts_but_no_locks() {
     let mut world = World::new(|_| {});
+    world.partition.settings.stores_locks = false;
     world.produce("----");
     world.fetch("a", 3);
     world.ack("a", &[1], Accept);
@@ -96,18 +97,18 @@ fn backoff_survives_a_failover_and_a_wrong_clock_cannot_extend_it() {
 }
 
 #[test]
-fn leader_without_a_quorum_delivers_nothing() {
+fn delivery_waits_until_its_lock_is_durable_and_is_taken_back_after_a_timeout() {
     let mut world = World::new(|_| {});
-    world.produce("-");
+    world.produce("--");
     world.fetch("a", 1);
-    let before = world.wait("b", exactly(1));
-    world.has_quorum = false;
-    world.pass(LOCK_MS);
-    let after = world.wait("c", exactly(1));
-    assert_eq!((before.poll(), after.poll()), (None, None));
-    world.has_quorum = true;
-    world.settle();
-    assert_eq!(before.poll(), Some(vec![0]));
+    world.is_holding = true;
+    let waiting = world.wait("b", exactly(1));
+    assert_eq!(waiting.poll(), None);
+    world.pass(5000);
+    assert_eq!(waiting.poll(), Some(vec![]));
+    world.is_holding = false;
+    let range = &world.fetch_with("c", exactly(1)).ranges[0];
+    assert_eq!((range.offsets.clone(), range.delivery_count), (1..2, 1));
 }
 
 #[test]

@@ -1,7 +1,9 @@
 mod dead_letters;
 mod delivery;
 mod durability;
+mod locks;
 mod model;
 mod ordering;
+mod receipts;
 mod service;
 mod world;

@@ -13,7 +13,7 @@ use super::world::{LOCK_MS, Waiting, World, acks, dead_letters, exactly, offsets
 use crate::queues::AckKind::{self, Accept, Reject, Release, Renew};
 use crate::queues::context::Event;
 use crate::queues::records::Records;
-use crate::queues::{FetchLimits, QueueError};
+use crate::queues::{FetchLimits, Fetched, QueueError};
 
 const MEMBERS: [&str; 3] = ["x", "y", "z"];
 const MAX_LOCKS: usize = 12;
@@ -25,7 +25,7 @@ struct Model {
     random: Random,
     /// The key of each record that must be delivered.
     keys: BTreeMap<u64, char>,
-    fetches: Vec<(&'static str, Waiting)>,
+    fetches: Vec<(&'static str, u64, Waiting)>,
     /// The holder of each record, and the time until which its lock certainly lasts.
     holders: BTreeMap<u64, (&'static str, u64)>,
     acks: Vec<(u64, AckKind, Confirmation)>,
@@ -70,6 +70,9 @@ impl Model {
             }
             95..97 => {
                 self.holders.retain(|_, (holder, _)| *holder != member);
+                for (.., waiting) in self.fetches.extract_if(.., |it| it.0 == member) {
+                    waiting.fetch.close();
+                }
                 self.world.crash(member);
             }
             97 => {
@@ -95,8 +98,8 @@ impl Model {
     fn fetch(&mut self, member: &'static str) {
         let is_exact = self.random.chance(50);
         let limits = FetchLimits { is_exact, ..exactly(1 + self.random.below(6)) };
-        if self.fetches.iter().all(|(waiter, _)| *waiter != member) {
-            self.fetches.push((member, self.world.wait(member, limits)));
+        if self.fetches.iter().all(|(waiter, ..)| *waiter != member) {
+            self.fetches.push((member, self.world.now.mono_ms, self.world.wait(member, limits)));
         }
     }
 
@@ -132,20 +135,16 @@ impl Model {
         world.settle();
     }
 
-    /// A record that is delivered meanwhile is locked at least from the beginning of this time.
     fn pass(&mut self, ms: u64) {
-        let from_ms = self.world.now.mono_ms;
         self.world.pass(ms);
-        self.observe_since(from_ms);
+        self.observe();
     }
 
+    /// A record is locked at least from the time at which its fetch was sent.
     fn observe(&mut self) {
-        self.observe_since(self.world.now.mono_ms);
-    }
-
-    fn observe_since(&mut self, from_ms: u64) {
-        for (member, waiting) in std::mem::take(&mut self.fetches) {
-            match waiting.response.try_recv().map(|mut it| it.remove(0).1) {
+        for (member, from_ms, waiting) in std::mem::take(&mut self.fetches) {
+            let first = |mut it: Fetched| it.pop().map_or(Ok(Default::default()), |it| it.1);
+            match waiting.response.try_recv().map(first) {
                 Ok(Ok(acquired)) => {
                     for offset in offsets_of(&acquired) {
                         self.check_delivery(offset);
@@ -153,7 +152,7 @@ impl Model {
                     }
                 }
                 Ok(Err(error)) => assert_eq!(error, QueueError::NotLeader),
-                Err(_) => self.fetches.push((member, waiting)),
+                Err(_) => self.fetches.push((member, from_ms, waiting)),
             }
         }
         let now_ms = self.world.now.mono_ms;
@@ -173,7 +172,8 @@ impl Model {
     /// Whether the stored state says that the record is never delivered again.
     fn has_ended(&self, offset: u64) -> bool {
         let state = self.world.stored.state.as_ref().unwrap();
-        let records = Records::decode(state.start_offset, &state.data, self.world.now).unwrap();
+        let (records, _) =
+            Records::decode(state.start_offset, &state.data, self.world.now).unwrap();
         offset < records.end && records.next_open(offset).is_none_or(|it| it.start > offset)
     }
 
@@ -228,10 +228,13 @@ fn every_record_has_one_holder_keeps_its_order_and_ends_accepted_or_dead() {
 
 #[test]
 fn model_finds_planted_bugs() {
-    // The model has no second leader, and checks neither backoffs nor isolation. The simulator
-    // finds these.
+    // The model has no second leader, and no receipts, and checks neither backoffs nor isolation.
+    // The simulator finds these.
     let unmodelled = [
         PlantedBug::DeliveryUnconfirmed,
+        PlantedBug::LocksForgotten,
+        PlantedBug::StaleReceiptAccepted,
+        PlantedBug::DeduplicationIdsForgotten,
         PlantedBug::BackoffIgnored,
         PlantedBug::AbortedJobDelivered,
     ];

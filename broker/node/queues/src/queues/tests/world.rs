@@ -16,19 +16,22 @@ use synod_log::{Log, LogConfig, MemoryStorage, Storage};
 use synod_wire::ErrorCode;
 use synod_wire::batch::{BatchBuilder, Batches, Compression, NewRecord, ProducerStamp, Record};
 
-use crate::queues::context::{Command, Event, Leadership, Settings, Step, Target};
+use crate::queues::context::{Command, Event, Settings, Step, Target};
 use crate::queues::share_partition::SharePartition;
 use crate::queues::{
-    Ack, AckKind, Acquired, Action, Description, Fetch, FetchLimits, Fetched, QueueError,
+    Ack, AckKind, Acquired, Action, Description, Fetch, FetchLimits, Fetched, QueueError, Worker,
 };
 
 pub(super) const KEY: PartitionKey = PartitionKey { topic: [7; 16], partition: 3 };
-pub(super) const TARGET: Target =
-    Target { key: PartitionKey { topic: [8; 16], partition: 0 }, max_batch_size: 1 << 20 };
+pub(super) const TARGET: Target = Target {
+    key: PartitionKey { topic: [8; 16], partition: 0 },
+    max_batch_size: 1 << 20,
+    is_compacted: false,
+};
 pub(super) const LOCK_MS: u64 = 30_000;
 
 pub(super) fn exactly(max_records: u64) -> FetchLimits {
-    FetchLimits { max_records, max_bytes: usize::MAX, is_exact: true, may_wait: true }
+    FetchLimits { max_records, max_bytes: usize::MAX, min_bytes: 1, is_exact: true, may_wait: true }
 }
 
 pub(super) fn dead_letters(copy_record: bool) -> Option<DeadLetters> {
@@ -58,10 +61,9 @@ pub(super) struct World {
     pub(super) log: Log,
     pub(super) partition: SharePartition,
     pub(super) now: Now,
-    pub(super) leadership: Leadership,
-    pub(super) has_quorum: bool,
     pub(super) max_size: usize,
     pub(super) stable_end: u64,
+    round: u32,
     wake_ms: u64,
     pub(super) commands: Vec<Command>,
     /// Commands stay in flight.
@@ -83,16 +85,16 @@ impl World {
         let mut share = ShareSettings { offset_reset: OffsetReset::Earliest, ..Default::default() };
         change(&mut share);
         let mut partition = SharePartition::new("workers", KEY, 1, 0);
-        partition.settings = Settings { share, topic: "jobs".into(), target: Some(TARGET) };
+        partition.settings =
+            Settings { share, topic: "jobs".into(), target: Some(TARGET), stores_locks: true };
         World {
             disk,
             log: log.unwrap(),
             partition,
             now: Now { mono_ms: 0, wall_ms: 1_000_000_000, ..Now::default() },
-            leadership: Leadership::default(),
-            has_quorum: true,
             max_size: usize::MAX,
             stable_end: u64::MAX,
+            round: 1,
             wake_ms: 0,
             commands: Vec::new(),
             is_holding: false,
@@ -127,7 +129,7 @@ impl World {
 
     pub(super) fn append(&mut self, bytes: Bytes) {
         let mut batch = StoredBatch::parse(bytes).unwrap().0;
-        batch.stamp(self.log.end(), 1);
+        batch.stamp(self.log.end(), self.round.cast_signed());
         self.log.append(&[batch]).unwrap();
         // Only what is synced can be cold.
         self.log.sync_segments().unwrap();
@@ -161,7 +163,6 @@ impl World {
             high_watermark: self.log.end(),
             stable_end: self.stable_end.min(self.log.end()),
             now: self.now,
-            leadership: &mut self.leadership,
             effort: 1 << 20,
             max_size: self.max_size,
             wake_ms: u64::MAX,
@@ -189,8 +190,12 @@ impl World {
             }
             (Command::Append { batch, epoch, .. }, _) => {
                 if self.append_error.is_none() {
-                    assert!(batch.len() <= self.partition.settings.target.unwrap().max_batch_size);
-                    self.dead.extend(records_of(&[batch]));
+                    let (size, records) = (batch.len(), records_of(&[batch]));
+                    assert!(
+                        size <= self.partition.settings.target.unwrap().max_batch_size
+                            || records.len() == 1
+                    );
+                    self.dead.extend(records);
                 }
                 Event::Appended { epoch, result: self.append_error.map_or(Ok(0), Err) }
             }
@@ -213,11 +218,7 @@ impl World {
     pub(super) fn settle(&mut self) {
         self.run(|_, _| {});
         for _ in 0..10_000 {
-            if self.has_quorum && self.leadership.wanted > self.leadership.confirmed {
-                self.leadership.confirmed = self.leadership.wanted;
-                self.leadership.heard_ms = self.now.mono_ms;
-                self.run(|_, _| {});
-            } else if !self.is_holding && !self.commands.is_empty() {
+            if !self.is_holding && !self.commands.is_empty() {
                 self.complete_one();
             } else if self.wake_ms <= self.now.mono_ms {
                 self.run(|_, _| {});
@@ -245,7 +246,8 @@ impl World {
     pub(super) fn fail_over(&mut self) {
         self.partition.stop(QueueError::NotLeader);
         let settings = self.partition.settings.clone();
-        self.partition = SharePartition::new("workers", KEY, 2, self.now.mono_ms);
+        self.round += 1;
+        self.partition = SharePartition::new("workers", KEY, self.round, self.now.mono_ms);
         self.partition.settings = settings;
         self.commands.clear();
     }
@@ -282,7 +284,7 @@ impl World {
         acks: Vec<Ack>,
     ) -> Receiver<Result<(), QueueError>> {
         let (reply, response) = Reply::channel();
-        self.send(Action::Acknowledge { member: member.into(), acks, reply });
+        self.send(Action::acknowledge(member.into(), acks, reply));
         response
     }
 
@@ -301,7 +303,7 @@ impl World {
     }
 
     pub(super) fn crash(&mut self, member: &str) {
-        self.send(Action::Release { member: member.into() });
+        self.send(Action::Release { member: member.into(), is_clean: false });
     }
 
     pub(super) fn describe(&mut self) -> Description {
@@ -330,7 +332,10 @@ pub(super) struct Waiting {
 impl Waiting {
     pub(super) fn new(member: &str, limits: FetchLimits, partitions: &[PartitionKey]) -> Waiting {
         let (reply, response) = Reply::channel();
-        Waiting { fetch: Fetch::new(member.into(), limits, partitions, reply), response }
+        Waiting {
+            fetch: Fetch::new(Worker::Member(member.into()), limits, partitions, reply),
+            response,
+        }
     }
 
     /// The offsets of the response, if it has come.
