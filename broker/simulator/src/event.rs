@@ -74,6 +74,8 @@ pub(crate) enum Event {
     SetKeys(PartitionKey, usize),
     /// A member of a share group acts.
     Work(usize),
+    /// A queue client without a session acts.
+    Receive(usize),
     /// A reader of the compacted topic acts.
     ReadKeys(usize),
     /// The clients of the store of keys act.

@@ -4,10 +4,17 @@ use std::sync::Arc;
 
 use synod_log::LogError;
 use synod_log::key::PartitionKey;
+use synod_log::random::Random;
+use synod_node::controller::Ask;
+use synod_node::controller::request::{Resign, ResignReason};
 use synod_node::limits::REPLICA_TICK;
+use synod_node::messages::ControlMessage;
+use synod_node::metadata::named;
 use synod_node::metadata_quorum::METADATA_KEY;
-use synod_paxos::NodeId;
-use synod_paxos::{Ballot, Message, Role};
+use synod_node::partition::PartitionError;
+use synod_node::state_log::set_small_log_size;
+use synod_paxos::{Ballot, Message, NodeId, Role};
+use synod_server::simulation::{Budget, BudgetShare};
 
 use crate::agenda::{Agenda, MS, Micros, SECOND};
 use crate::bugs::bug::Bug;
@@ -16,8 +23,7 @@ use crate::checks::violation::{Checked, Violation};
 use crate::cluster::controller::{Assignment, Controller};
 use crate::cluster::machine::Machine;
 use crate::cluster::network::Network;
-use crate::cluster::process::machine_of;
-use crate::cluster::process::{Input, Packet, node};
+use crate::cluster::process::{Input, Packet, machine_of, node};
 use crate::cluster::setting::Setting;
 pub(crate) use crate::event::Event;
 use crate::faults::plan::Planned;
@@ -36,14 +42,6 @@ use crate::workloads::request::Answered;
 use crate::workloads::scheduled::Scheduled;
 use crate::workloads::third_party::ThirdParty;
 use crate::workloads::transactions::Transactions;
-use synod_log::random::Random;
-use synod_node::controller::Ask;
-use synod_node::controller::request::{Resign, ResignReason};
-use synod_node::messages::ControlMessage;
-use synod_node::metadata::named;
-use synod_node::partition::PartitionError;
-use synod_node::state_log::set_small_log_size;
-use synod_server::simulation::{Budget, BudgetShare};
 
 const TICK: Micros = REPLICA_TICK.as_micros() as Micros;
 const HEARTBEAT: Micros = 100 * MS;
@@ -235,6 +233,7 @@ impl World {
             Event::ThirdParty(index) => self.run_third_party(index)?,
             Event::SetKeys(key, writer) => self.set_keys(key, writer),
             Event::Work(worker) => self.run_worker(worker)?,
+            Event::Receive(client) => self.run_receiver(client)?,
             Event::ReadKeys(reader) => self.read_keys(reader)?,
             Event::UseKv => self.use_kv()?,
             Event::Mirror => self.run_mirror()?,

@@ -83,7 +83,8 @@ table! {
     ]
     Seeds(Workload { queues: true, ..Workload::GOVERNED }) => Broker [
         AckConfirmedEarly, AllLocksReleased, LocksStoredAsFinished, DeadLetterDropped,
-        KeyUnblockedEarly, ReleaseUnblocksKey, BackoffIgnored, AbortedJobDelivered,
+        LocksForgotten, StaleReceiptAccepted, DeduplicationIdsForgotten,
+        ReleaseUnblocksKey, BackoffIgnored, AbortedJobDelivered,
     ]
     Seeds(Workload { scheduled: true, ..Workload::GOVERNED }) => Broker [
         ClockJumpBelieved, OverdueRecordSkipped, ReplacedRecordKept, AbortedRecordScheduled,

@@ -41,6 +41,7 @@ impl World {
         }
         let is_unchecked = is_new || !clock.is_confirmed() && options.broker_count > 1;
         let now = clock.read(mono_ms, system_ms);
+        self.invariants.messages.note_clock(now, true_ms);
         if is_unchecked {
             // Here several clocks may be wrong, and by less than brokers can detect.
             for error_ms in [system_ms - true_ms, now.wall_ms - true_ms] {

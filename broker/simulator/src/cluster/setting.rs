@@ -6,16 +6,6 @@ use std::time::Duration;
 use synod_log::LogConfig;
 use synod_log::key::PartitionKey;
 use synod_log::random::Random;
-use synod_paxos::{NodeId, ReplicaConfig};
-
-use crate::bugs::bug::Bug;
-use crate::checks::markers::Outgoing;
-use crate::options::Options;
-use crate::workloads::compaction::{COMPACTED_KEY, COMPACTED_TOPIC, is_compacted};
-use crate::workloads::kv::{FENCED_TOPIC, LOCK};
-use crate::workloads::mirror::{MIRROR_TOPIC, Reads};
-use crate::workloads::queues::GROUP_BOUNDS;
-use crate::workloads::scheduled::{SOURCE_TOPIC, TARGET_TOPIC};
 use synod_node::attached::AttachedKind;
 use synod_node::config::{Config, GroupConfig};
 use synod_node::controller::ControllerContext;
@@ -30,6 +20,16 @@ use synod_node::metadata_quorum::{METADATA_KEY, MetadataConfig};
 use synod_node::partition::{log_config, replica_config};
 use synod_node::shard::Configs;
 use synod_node::transactions::{self, TRANSACTIONS_TOPIC};
+use synod_paxos::{NodeId, ReplicaConfig};
+
+use crate::bugs::bug::Bug;
+use crate::checks::markers::Outgoing;
+use crate::options::Options;
+use crate::workloads::compaction::{COMPACTED_KEY, COMPACTED_TOPIC, is_compacted};
+use crate::workloads::kv::{FENCED_TOPIC, LOCK};
+use crate::workloads::mirror::{MIRROR_TOPIC, Reads};
+use crate::workloads::queues::GROUP_BOUNDS;
+use crate::workloads::scheduled::{SOURCE_TOPIC, TARGET_TOPIC};
 
 /// What replicas and logs are configured with.
 #[derive(Debug)]
@@ -131,6 +131,7 @@ impl Setting {
             .unwrap_or_else(|error| unreachable!("the settings are valid: {error}"));
         vec![
             synod_node::queues::kind(BrokerId(1), Arc::new(statics), Budgets::default().queues),
+            synod_node::deduplication::kind(Budgets::default().queues),
             synod_node::schedule::kind(Budgets::default().schedules),
             synod_mirror::kind(self.mirror_reads.hub(broker)),
         ]

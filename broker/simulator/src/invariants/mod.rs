@@ -28,6 +28,7 @@
 //! | S26 share groups | for each response to a worker, and at the end against the logs |
 //! | S27 scheduled delivery | for each delivered record, and at the end |
 //! | S28 mirrors | for each decided batch and each fetched offset, and at the end |
+//! | S29 receipts | for each response to a worker without a session, and at the end |
 //!
 //! S14 (a superseded leader acks nothing) is S5 at the time of the ack: what it acks would not be
 //! decided.
@@ -61,6 +62,7 @@ pub(super) mod s25_deliveries;
 pub(super) mod s26_queues;
 pub(super) mod s27_schedules;
 pub(super) mod s28_mirrors;
+pub(super) mod s29_receipts;
 
 use std::collections::BTreeMap;
 
@@ -119,6 +121,7 @@ pub(crate) struct Invariants {
     pub(crate) compaction: BTreeMap<PartitionKey, Compacted>,
     /// By the group's index and the partition.
     pub(crate) queues: BTreeMap<(usize, PartitionKey), Ledger>,
+    pub(crate) messages: s29_receipts::Messages,
     pub(crate) schedules: Schedules,
     pub(crate) mirrors: [s28_mirrors::Copy; mirror::PARTITIONS],
 }

@@ -29,7 +29,7 @@ pub(crate) struct Rules {
     pub(crate) is_ordered: bool,
     pub(crate) read_committed: bool,
     pub(crate) has_dead_letters: bool,
-    pub(crate) delivery_limit: u8,
+    pub(crate) delivery_limit: u16,
     pub(crate) lock: Micros,
     pub(crate) backoff: Micros,
     pub(crate) max_locks: usize,
@@ -41,7 +41,7 @@ pub(crate) struct Exchange {
     pub(crate) member: Arc<str>,
     pub(crate) sent_at: Micros,
     pub(crate) seen_at: Micros,
-    /// The leader's round, if it was the same at both times. Locks end with their round.
+    /// The leader's round, if it was the same at both times. S29 checks locks across rounds.
     pub(crate) round: Option<u32>,
 }
 
@@ -89,7 +89,7 @@ impl Job {
         match kind {
             AckKind::Accept => self.accepts = self.accepts.saturating_add_signed(change),
             AckKind::Reject => self.rejects = self.rejects.saturating_add_signed(change),
-            AckKind::Gap | AckKind::Release | AckKind::Renew => {}
+            AckKind::Gap | AckKind::Release | AckKind::Renew | AckKind::Unused => {}
         }
     }
 }

@@ -2,6 +2,7 @@
 //! has one, the compacted topic. Group membership is left out, because it decides only which
 //! partitions a worker fetches from.
 
+mod receiver;
 mod scripted;
 mod worker;
 
@@ -13,8 +14,10 @@ use synod_node::controller::Ask;
 use synod_node::controller::request::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, ResourceChange,
 };
-use synod_node::metadata::{MetadataImage, QUEUE_LEVEL};
+use synod_node::metadata::{JOB_LEVEL, MetadataImage, QUEUE_LEVEL};
+use synod_wire::jobs::UNLIMITED_DELIVERIES;
 
+use self::receiver::{MESSAGES, MESSAGES_KEY, Receiver};
 pub(crate) use self::scripted::fetch_from_deposed_leader;
 use self::worker::Worker;
 use crate::agenda::{MS, Micros};
@@ -38,15 +41,12 @@ const GROUPS: usize = 2;
 const WORKERS: usize = 3;
 
 /// The broker settings that allow group configs which fit into a run.
-pub(crate) const GROUP_BOUNDS: [(&str, &str); 3] = [
-    ("group.share.min.record.lock.duration.ms", "1"),
-    ("group.share.max.delivery.count.limit", "200"),
-    ("group.share.min.partition.max.record.locks", "1"),
-];
+pub(crate) const GROUP_BOUNDS: [(&str, &str); 1] =
+    [("group.share.min.partition.max.record.locks", "1")];
 
 /// Whether a partition holds jobs or dead letters.
 pub(crate) fn is_of_queues(key: PartitionKey) -> bool {
-    key == JOBS_KEY || key == DEAD_KEY
+    [JOBS_KEY, DEAD_KEY, MESSAGES_KEY].contains(&key)
 }
 
 /// All clients of the queues.
@@ -55,6 +55,8 @@ pub(crate) struct Queues {
     pub(crate) writers: KeyWriters,
     groups: Vec<Rules>,
     workers: Vec<Worker>,
+    receivers: Vec<Receiver>,
+    message_count: u64,
     /// Until then the dead-letter topic is missing.
     dead_topic_due: Micros,
     member_count: u64,
@@ -82,6 +84,8 @@ impl Queues {
             writers: KeyWriters::new(Random::of(seed, 21), u64::from(NAMED_KEYS) + 2, 100 * MS),
             groups: (0..GROUPS).map(group).collect(),
             workers: Vec::new(),
+            receivers: Vec::new(),
+            message_count: 0,
             dead_topic_due: random.pick(&[0, 0, 2_000]) * MS,
             member_count: 0,
             random,
@@ -142,6 +146,39 @@ impl World {
         let enabled = [("errors.deadletterqueue.group.enable", "true")];
         (is_due && !self.controller.has_topic(DEAD_TOPIC))
             .then(|| create_with((DEAD_KEY.topic, DEAD_TOPIC, 1, replicas), &enabled))
+            .or_else(|| self.set_up_receivers())
+    }
+
+    fn set_up_receivers(&mut self) -> Option<Ask> {
+        let image = Some(self.controller.image()).filter(|it| it.has_level(JOB_LEVEL))?;
+        if !self.controller.has_topic(MESSAGES) {
+            let topic = (MESSAGES_KEY.topic, MESSAGES, 1, self.options.replica_count);
+            return Some(create_with(topic, &[("retention.ms", "-1"), ("retention.bytes", "-1")]));
+        }
+        if image.group_configs(MESSAGES).is_empty() {
+            let rules = Rules {
+                group: MESSAGES.into(),
+                delivery_limit: UNLIMITED_DELIVERIES,
+                ..self.queues.groups[0]
+            };
+            return Some(Ask::AlterConfigs(AlterConfigs {
+                resources: vec![configure(&rules)],
+                validate_only: false,
+            }));
+        }
+        for index in self.queues.receivers.len()..WORKERS {
+            self.agenda.add(self.now, Event::Receive(index));
+            self.queues.receivers.push(Receiver::default());
+        }
+        None
+    }
+
+    fn messages(&self) -> Result<Log, Violation> {
+        if self.queues.receivers.is_empty() {
+            Ok(Log::default())
+        } else {
+            self.read_log(MESSAGES_KEY)
+        }
     }
 
     /// Each group's index with each partition that it consumes.
@@ -153,11 +190,13 @@ impl World {
     /// Once all replicas are equal: fails if a record is not finished. The caller allows time for
     /// that, but not for the errors of [`World::check_queues`].
     pub(crate) fn check_queues_are_drained(&self) -> Checked {
+        self.invariants.messages.check_finished(&self.messages()?)?;
         self.for_each_queue(Ledger::check_finished)
     }
 
     /// What can only be checked at the end.
     pub(crate) fn check_queues(&self) -> Checked {
+        self.invariants.messages.check_end(&self.messages()?)?;
         self.for_each_queue(Ledger::check_end)
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError};
 
 use synod_log::key::PartitionKey;
+use synod_node::queues::Worker::Member;
 use synod_node::queues::{
     Ack, AckKind, Acquired, Action, Fetch, FetchLimits, Fetched, QueueError, QueueRequest,
 };
@@ -100,7 +101,7 @@ impl World {
         Ok(())
     }
 
-    fn misbehaves(&mut self, percent: u64) -> bool {
+    pub(super) fn misbehaves(&mut self, percent: u64) -> bool {
         self.healed_at.is_none() && self.queues.random.chance(percent)
     }
 
@@ -167,12 +168,17 @@ impl World {
         let limits = FetchLimits {
             max_records: random.pick(&[1, 4, 500]),
             max_bytes: random.pick(&[100, 1 << 20]),
+            min_bytes: 1,
             is_exact: random.chance(50),
             may_wait: random.chance(80),
         };
         let (reply, response) = Reply::channel();
-        let fetch =
-            Fetch::new(session.member.clone(), limits, &[self.queues.workers[index].key], reply);
+        let fetch = Fetch::new(
+            Member(session.member.clone()),
+            limits,
+            &[self.queues.workers[index].key],
+            reply,
+        );
         self.request(
             index,
             session,
@@ -245,7 +251,7 @@ impl World {
         self.trace.say(self.now, format_args!("{} acknowledges {acks:?}", session.member));
         let (member, (reply, response)) = (session.member.clone(), Reply::channel());
         self.ledger(index).0.sent(&member, &acks);
-        self.request(index, session, Action::Acknowledge { member, acks: acks.clone(), reply });
+        self.request(index, session, Action::acknowledge(member, acks.clone(), reply));
         Doing::Acknowledging(acks, jobs, response)
     }
 
@@ -254,7 +260,8 @@ impl World {
         if !self.misbehaves(50) {
             self.trace.say(self.now, format_args!("{} closes its session", session.member));
             self.ledger(index).0.closed(&session.member);
-            self.request(index, session, Action::Release { member: session.member.clone() });
+            let (member, is_clean) = (session.member.clone(), self.queues.random.chance(30));
+            self.request(index, session, Action::Release { member, is_clean });
         }
         self.queues.workers[index].session = None;
         Doing::Nothing
