@@ -23,6 +23,7 @@ mod deleted_topics;
 mod group_configs;
 mod groups;
 mod hanging;
+mod jobs;
 mod kv;
 mod lag;
 mod leaders;
@@ -37,11 +38,6 @@ mod share_groups;
 mod topics;
 mod transactions;
 mod users;
-
-use synod_wire::{ErrorCode, Request, Str};
-use tokio::time::sleep;
-
-use crate::{Cluster, Error};
 
 #[doc(hidden)]
 pub use broker_settings::BrokerSetting;
@@ -68,9 +64,13 @@ pub use synod_wire::health::{MajorityLost, MetadataFault};
 pub use synod_wire::messages::operate_cluster::{
     ClusterOperation, Loss, Outlook, PlannedMove, Remains,
 };
+use synod_wire::{ErrorCode, Request, Str};
+use tokio::time::sleep;
 pub use topics::{CreatedTopic, NewTopic};
 pub use transactions::{ListedTransaction, TransactionDescription};
 pub use users::User;
+
+use crate::{Cluster, Error};
 
 /// Administers a cluster. Cheap to clone.
 ///

@@ -33,12 +33,14 @@ const LAST_SPOKEN: [(ApiKey, i16); 8] = [
 #[doc(hidden)]
 pub struct Versions {
     ranges: BTreeMap<i16, RangeInclusive<i16>>,
+    /// Synod's cluster version when the connection was opened; 0 for other brokers.
+    pub(crate) cluster_version: i16,
 }
 
 impl Versions {
     #[doc(hidden)]
     pub fn of(ranges: impl IntoIterator<Item = (i16, RangeInclusive<i16>)>) -> Self {
-        Self { ranges: ranges.into_iter().collect() }
+        Self { ranges: ranges.into_iter().collect(), cluster_version: 0 }
     }
 
     fn from_response(response: &ApiVersionsResponse) -> Self {
@@ -47,7 +49,9 @@ impl Versions {
         };
         let is_synod = response.supported_features.iter().any(|it| &*it.name == VERSION_FEATURE);
         let own = is_synod.then_some((ApiKey::OPERATE_CLUSTER.0, 0..=0));
-        Self { ranges: response.api_keys.iter().map(range).chain(own).collect() }
+        let feature = response.finalized_features.iter().find(|it| &*it.name == VERSION_FEATURE);
+        let cluster_version = feature.map_or(0, |it| it.max_version_level);
+        Self { ranges: response.api_keys.iter().map(range).chain(own).collect(), cluster_version }
     }
 
     /// The highest version of `R` that both sides know.

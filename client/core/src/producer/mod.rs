@@ -27,6 +27,7 @@ mod link;
 mod partitioner;
 mod queue;
 mod request;
+mod scheduled;
 mod sender;
 mod transactions;
 
@@ -34,26 +35,24 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use accumulator::Accumulator;
+use batch::SealedBatch;
 use bytes::Bytes;
-use synod_wire::ErrorCode;
-use synod_wire::Str;
+use completion::Written;
+pub use completion::{Delivery, Receipt};
+pub use config::{Acks, ProducerConfig};
+use partitioner::Sticky;
+pub use partitioner::partition_for_key;
+use sender::Sender;
 use synod_wire::batch::{HEADER_SIZE, NewRecord};
+use synod_wire::{ErrorCode, Str};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, timeout};
+use transactions::TransactionContext;
+pub use transactions::{Transaction, TransactionError, TransactionalProducer};
 
 use crate::cluster::Topic;
 use crate::{Cluster, Error};
-use accumulator::Accumulator;
-use batch::SealedBatch;
-use completion::Written;
-use partitioner::Sticky;
-use sender::Sender;
-use transactions::TransactionContext;
-
-pub use completion::{Delivery, Receipt};
-pub use config::{Acks, ProducerConfig};
-pub use partitioner::partition_for_key;
-pub use transactions::{Transaction, TransactionError, TransactionalProducer};
 
 /// A record to write.
 ///

@@ -49,6 +49,14 @@ pub enum Acknowledgement {
 pub struct Confirmation(watch::Receiver<Option<Result<(), Error>>>);
 
 impl Confirmation {
+    pub(super) fn copy(&self) -> Self {
+        Self(self.0.clone())
+    }
+
+    pub(super) fn is_pending(&self) -> bool {
+        self.0.borrow().is_none()
+    }
+
     pub(super) fn failed(error: Error) -> Self {
         Self(watch::channel(Some(Err(error))).1)
     }
@@ -93,9 +101,9 @@ impl Acks {
         Confirmation(self.result.subscribe())
     }
 
-    /// Takes the acknowledgements as ascending ranges. The last one for an offset counts.
-    pub(super) fn take_batches(&mut self) -> Vec<AcknowledgementBatch> {
-        let mut ranges = std::mem::take(&mut self.ranges);
+    /// The acknowledgements as ascending ranges. The last one for an offset counts.
+    pub(super) fn batches(&self) -> Vec<AcknowledgementBatch> {
+        let mut ranges = self.ranges.clone();
         ranges.reverse();
         ranges.sort_by_key(|(offsets, _)| *offsets.start());
         let mut batches: Vec<AcknowledgementBatch> = Vec::new();
@@ -148,7 +156,7 @@ mod tests {
         }
         acks.push(1..=1, 1);
         acks.push(7..=7, 1);
-        let batches = acks.take_batches().into_iter();
+        let batches = acks.batches().into_iter();
         let batches = batches.map(|it| (it.first_offset, it.last_offset, it.acknowledge_types));
         let expected = [(0, 2, vec![1]), (3, 6, vec![GAP]), (7, 7, vec![1]), (9, 9, vec![1])];
         assert_eq!(batches.collect::<Vec<_>>(), expected);

@@ -24,14 +24,18 @@ const TURN: Duration = Duration::from_millis(50);
 /// Runs until the consumer is closing and every session has ended.
 pub(super) async fn run(cluster: &Cluster, shared: &Shared) {
     let group = shared.lock().member.config.group.clone();
-    let mut in_flight = FuturesUnordered::new();
+    let (mut in_flight, mut sessionless) = (FuturesUnordered::new(), FuturesUnordered::new());
     let mut refresh: Option<BoxFuture<'_, ()>> = None;
     loop {
         let mut plan = Plan { cluster, now: Instant::now(), requests: Vec::new(), wake_at: None };
         {
-            let mut state = shared.lock();
-            plan.make(&mut state);
-            if state.is_closing && state.sessions.values().all(|it| it.in_flight.is_none()) {
+            let state = &mut *shared.lock();
+            plan.make(state);
+            sessionless.extend(state.outcomes.send(cluster, &state.member));
+            if state.is_closing
+                && sessionless.is_empty()
+                && state.sessions.values().all(|it| it.in_flight.is_none())
+            {
                 return;
             }
             if refresh.is_none() && std::mem::take(&mut state.routes.wants_refresh) {
@@ -51,6 +55,9 @@ pub(super) async fn run(cluster: &Cluster, shared: &Shared) {
                 shared.lock().handle_response(session, response, Instant::now());
                 shared.arrived.notify_waiters();
             }
+            Some((acks, result)) = sessionless.next() => {
+                acks.finish(result, &mut shared.lock().outcomes.results);
+            }
             Some(()) = OptionFuture::from(refresh.as_mut()) => refresh = None,
             Some(()) = OptionFuture::from(plan.wake_at.map(sleep_until)) => {}
             () = shared.changed.notified() => {}
@@ -68,6 +75,9 @@ struct Plan<'a> {
 
 impl Plan<'_> {
     fn make(&mut self, state: &mut State) {
+        if state.is_closing {
+            state.release_unseen(self.now);
+        }
         self.route(state);
         self.check_overdue(state);
         // The broker that was fetched from longest ago goes first, so that none starves.
@@ -140,7 +150,7 @@ impl Plan<'_> {
             if has_moved && session.in_flight.as_ref().is_some_and(|it| it.reserved > 0) {
                 let context = format!("broker {broker}");
                 let error = Error::broker(ErrorCode::NOT_LEADER_OR_FOLLOWER, context, None);
-                session.end(&error, &mut state.results);
+                session.end(&error, &mut state.outcomes);
             }
         }
     }

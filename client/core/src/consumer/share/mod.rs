@@ -5,6 +5,7 @@ mod acquired;
 mod config;
 mod fetcher;
 mod membership;
+mod outcomes;
 mod request;
 mod routes;
 mod session;
@@ -14,6 +15,11 @@ use std::ops::Deref;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+pub use acks::{Acknowledgement, Confirmation};
+pub use config::{AcknowledgementMode, ShareConfig};
+use membership::Membership;
+use session::Member;
+use state::{Shared, State};
 use synod_wire::Str;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
@@ -24,12 +30,6 @@ use super::group::pace::new_member_id;
 use crate::cluster::{PerPartition, TopicPartition};
 use crate::coordinator::Coordinator;
 use crate::{Cluster, Error};
-use membership::Membership;
-use session::Member;
-use state::{Shared, State};
-
-pub use acks::{Acknowledgement, Confirmation};
-pub use config::{AcknowledgementMode, ShareConfig};
 
 /// One delivery of a record to a [`ShareConsumer`]. It dereferences to the record.
 ///
@@ -162,15 +162,23 @@ impl ShareConsumer {
     /// after 5 ms. The returned [`Confirmation`] can be awaited for its result:
     ///
     /// * `Ok`: the broker has applied it.
-    /// * `INVALID_RECORD_STATE`: it was not applied, because a lock in this partition was lost.
+    /// * `INVALID_RECORD_STATE`: a lock in this partition was lost, so it may not have been
+    ///   applied.
     /// * [`Error::Config`]: the record was already accepted, released or rejected.
     /// * Any other error: it may or may not have been applied.
     pub fn acknowledge(&self, record: &ShareRecord, kind: Acknowledgement) -> Confirmation {
-        let (confirmation, is_news) = self.shared.lock().acknowledge(record, kind, Instant::now());
+        let (confirmation, is_news) =
+            self.shared.lock().acknowledge(record, kind as i8, Instant::now());
         if is_news {
             self.shared.changed.notify_one();
         }
         confirmation
+    }
+
+    /// Releases a record whose processing has not begun, for example at a shutdown. From cluster
+    /// version 8, Synod does not count this delivery, and applies no backoff.
+    pub fn release_unused(&self, record: &ShareRecord) -> Confirmation {
+        self.shared.change(|it| it.acknowledge(record, it.unused_kind(), Instant::now()).0)
     }
 
     /// Sends all acknowledgements now and waits for the brokers. In implicit mode it first accepts
@@ -192,13 +200,14 @@ impl ShareConsumer {
         let outstanding: Vec<_> = self.shared.change(|state| {
             let now = Instant::now();
             state.accept_implicitly(now);
-            state.sessions.values_mut().flat_map(|session| session.flush(now)).collect()
+            let flushed = state.sessions.values_mut().flat_map(|session| session.flush(now));
+            flushed.chain(state.outcomes.outstanding()).collect()
         });
         for confirmation in outstanding {
             // Its error is among the results.
             let _ = confirmation.await;
         }
-        std::mem::take(&mut self.shared.lock().results)
+        std::mem::take(&mut self.shared.lock().outcomes.results)
     }
 
     /// Sends the remaining acknowledgements, releases all other records, also in implicit mode, and
@@ -209,7 +218,7 @@ impl ShareConsumer {
         if let Err(error) = (&mut self.task).await {
             tracing::error!(%error, "the share consumer's task failed; its locks will expire");
         }
-        std::mem::take(&mut self.shared.lock().results)
+        std::mem::take(&mut self.shared.lock().outcomes.results)
     }
 }
 

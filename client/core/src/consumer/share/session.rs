@@ -14,9 +14,10 @@ use tokio::time::Instant;
 
 use super::ShareConfig;
 use super::acks::{Acks, Confirmation};
+use super::outcomes::Outcomes;
 use super::request::{Body, Key, Partitions, Request, Response};
 use crate::backoff::Backoff;
-use crate::cluster::{PerPartition, TopicPartition};
+use crate::cluster::TopicPartition;
 use crate::{Connection, Error};
 
 /// How long acknowledgements wait for a fetch to carry them.
@@ -52,7 +53,7 @@ pub(super) struct InFlight {
 #[derive(Debug)]
 pub(super) struct Session {
     broker: i32,
-    /// Changes when the session ends. The broker has then released its records.
+    /// Changes when the session ends.
     pub(super) number: u64,
     connection: Option<Connection>,
     epoch: i32,
@@ -124,7 +125,7 @@ impl Session {
     }
 
     pub(super) fn fetch(&mut self, member: &Member, grant: Grant, now: Instant) -> Request {
-        let mut listed = self.take_batches();
+        let mut listed = self.batches();
         let mut forgotten = Vec::new();
         if !Arc::ptr_eq(&self.registered, &self.partitions) {
             for key in self.partitions.keys().filter(|key| !self.registered.contains_key(key)) {
@@ -168,13 +169,13 @@ impl Session {
             member_id: Some(member.id.clone()),
             share_session_epoch: self.epoch,
             is_renew_ack,
-            topics: topics(self.take_batches()),
+            topics: topics(self.batches()),
         };
         self.start(Body::Acknowledge(request), Grant { records: 0, wait: Duration::ZERO }, now)
     }
 
-    fn take_batches(&mut self) -> BTreeMap<Key, Vec<AcknowledgementBatch>> {
-        self.acks.iter_mut().map(|(key, acks)| (*key, acks.take_batches())).collect()
+    fn batches(&self) -> BTreeMap<Key, Vec<AcknowledgementBatch>> {
+        self.acks.iter().map(|(key, acks)| (*key, acks.batches())).collect()
     }
 
     fn start(&mut self, body: Body, grant: Grant, now: Instant) -> Request {
@@ -188,7 +189,7 @@ impl Session {
     }
 
     /// Completes the acknowledgements of the request in flight, and advances the session.
-    pub(super) fn handle_response(&mut self, response: &Response, results: &mut PerPartition<()>) {
+    pub(super) fn handle_response(&mut self, response: &Response, outcomes: &mut Outcomes) {
         let Some(request) = self.in_flight.take() else { return };
         for (key, acks) in request.acks {
             let (code, message) = match response.acknowledged.get(&key) {
@@ -196,23 +197,23 @@ impl Session {
                 None => (ErrorCode::UNKNOWN_SERVER_ERROR, Some("the response omits the partition")),
             };
             let result = Error::check(code, || acks.partition().to_string(), message);
-            acks.finish(result, results);
+            outcomes.finish(acks, result);
         }
         self.has_backlog &= request.reserved == 0;
         self.backoff.reset();
         if self.epoch == CLOSING {
-            self.end(&Error::Closed, results);
+            self.end(&Error::Closed, outcomes);
         } else {
             self.connection = Some(response.connection.clone());
             self.epoch = self.epoch.checked_add(1).unwrap_or(1);
         }
     }
 
-    /// Fails all acknowledgements and closes the connection. The next fetch opens a new session.
-    pub(super) fn end(&mut self, error: &Error, results: &mut PerPartition<()>) {
+    /// Gives up all acknowledgements and closes the connection. The next fetch opens a new session.
+    pub(super) fn end(&mut self, error: &Error, outcomes: &mut Outcomes) {
         let sent = self.in_flight.take().into_iter().flat_map(|request| request.acks);
         for (_, acks) in sent.chain(std::mem::take(&mut self.acks)) {
-            acks.finish(Err(error.clone()), results);
+            outcomes.finish(acks, Err(error.clone()));
         }
         let now = Instant::now();
         *self = Self {

@@ -1,22 +1,24 @@
 //! State shared by a share consumer and its task: sessions and locked records.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use synod_wire::ErrorCode;
+use synod_wire::jobs::{ACKNOWLEDGE_UNUSED, CLUSTER_VERSION};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::acks::{Acknowledgement, Confirmation, keep_first_error};
 use super::acquired::Acquired;
+use super::outcomes::Outcomes;
 use super::request::{Key, Response};
 use super::routes::Routes;
 use super::session::{Member, Session};
 use super::{AcknowledgementMode, ShareRecord};
 use crate::Error;
-use crate::cluster::{PerPartition, TopicPartition};
+use crate::cluster::TopicPartition;
 
 /// Numbers the deliveries of all consumers, so that none acknowledges another's record.
 static NEXT_ID: AtomicU64 = AtomicU64::new(0);
@@ -75,8 +77,7 @@ pub(super) struct State {
     ready: Vec<ShareRecord>,
     /// The error to return from the next poll that has no records.
     pub(super) error: Option<Error>,
-    /// Acknowledgement results to return from the next commit.
-    pub(super) results: PerPartition<()>,
+    pub(super) outcomes: Outcomes,
     pub(super) poll_count: usize,
     /// Whether to fetch once, even if no poll is waiting.
     pub(super) wants_fetch: bool,
@@ -93,7 +94,7 @@ impl State {
             lock_duration: None,
             ready: Vec::new(),
             error: None,
-            results: PerPartition::new(),
+            outcomes: Outcomes::default(),
             poll_count: 0,
             wants_fetch: false,
             is_closing: false,
@@ -112,7 +113,10 @@ impl State {
     pub(super) fn take_ready(&mut self, now: Instant) -> Option<Result<Vec<ShareRecord>, Error>> {
         let mut records = std::mem::take(&mut self.ready);
         records.retain(|record| {
-            let is_held = self.locks.get(&record.id).is_some_and(|it| self.check(it, now).is_ok());
+            let is_held = self
+                .locks
+                .get(&record.id)
+                .is_some_and(|it| self.has_session(it) && self.check(it, now).is_ok());
             if !is_held {
                 self.locks.remove(&record.id);
             }
@@ -132,7 +136,7 @@ impl State {
         if self.member.config.mode == AcknowledgementMode::Implicit {
             let unseen = self.locks.split_off(&self.ready.first().map_or(u64::MAX, |it| it.id));
             for lock in std::mem::replace(&mut self.locks, unseen).into_values() {
-                self.push_ack(&lock, Acknowledgement::Accept, now);
+                self.push_ack(&lock, Acknowledgement::Accept as i8, now);
             }
         }
     }
@@ -141,7 +145,7 @@ impl State {
     pub(super) fn acknowledge(
         &mut self,
         record: &ShareRecord,
-        kind: Acknowledgement,
+        kind: i8,
         now: Instant,
     ) -> (Confirmation, bool) {
         let Some(lock) = self.locks.remove(&record.id) else {
@@ -152,11 +156,11 @@ impl State {
             ));
             return (Confirmation::failed(error), false);
         };
-        let is_first =
-            self.sessions.get(&lock.source.broker).is_some_and(|it| it.send_at.is_none());
+        let is_first = !self.has_session(&lock)
+            || self.sessions.get(&lock.source.broker).is_some_and(|it| it.send_at.is_none());
         let is_held = self.check(&lock, now).is_ok();
         let confirmation = self.push_ack(&lock, kind, now);
-        if kind == Acknowledgement::Renew {
+        if kind == Acknowledgement::Renew as i8 {
             let since = if is_held { now } else { lock.since };
             self.locks.insert(record.id, Lock { since, ..lock });
         }
@@ -165,26 +169,48 @@ impl State {
 
     /// Queues an acknowledgement, or fails it locally if its lock is known to be lost: the broker
     /// would reject the partition's other acknowledgements along with it.
-    fn push_ack(&mut self, lock: &Lock, kind: Acknowledgement, now: Instant) -> Confirmation {
+    fn push_ack(&mut self, lock: &Lock, kind: i8, now: Instant) -> Confirmation {
         let Lock { source, offset, .. } = lock;
         let reason = match (self.check(lock, now), self.sessions.get_mut(&source.broker)) {
-            (Ok(()), Some(session)) => {
+            (Ok(()), Some(session)) if session.number == source.session => {
                 let partition = (source.key, &source.name);
-                let acks = session.push_ack(partition, *offset..=*offset, kind as i8, now);
+                let acks = session.push_ack(partition, *offset..=*offset, kind, now);
                 return acks.confirmation();
             }
-            (checked, _) => checked.err(),
+            (Ok(()), _) => return self.outcomes.push(&source.name, *offset, kind),
+            (Err(reason), _) => Some(reason),
         };
         let context = format!("{}, offset {offset}", source.name);
         let error = Error::broker(ErrorCode::INVALID_RECORD_STATE, context, reason);
-        keep_first_error(&mut self.results, source.name.clone(), Err(error.clone()));
+        keep_first_error(&mut self.outcomes.results, source.name.clone(), Err(error.clone()));
         Confirmation::failed(error)
+    }
+
+    /// The acknowledge type for a record that was not processed.
+    pub(super) fn unused_kind(&self) -> i8 {
+        if self.outcomes.has_durable_locks {
+            ACKNOWLEDGE_UNUSED
+        } else {
+            Acknowledgement::Release as i8
+        }
+    }
+
+    /// Returns the records that no poll has got, if the broker then does not count their delivery.
+    pub(super) fn release_unseen(&mut self, now: Instant) {
+        if self.outcomes.has_durable_locks {
+            for record in self.take_ready(now).and_then(Result::ok).unwrap_or_default() {
+                self.acknowledge(&record, ACKNOWLEDGE_UNUSED, now);
+            }
+        }
+    }
+
+    fn has_session(&self, Lock { source, .. }: &Lock) -> bool {
+        self.sessions.get(&source.broker).is_some_and(|it| it.number == source.session)
     }
 
     /// Why the lock is lost, if it is.
     fn check(&self, lock: &Lock, now: Instant) -> Result<(), &'static str> {
-        if self.sessions.get(&lock.source.broker).is_none_or(|it| it.number != lock.source.session)
-        {
+        if !self.has_session(lock) && !self.outcomes.has_durable_locks {
             return Err("the record's lock was lost with the share session");
         }
         if lock.is_superseded
@@ -208,12 +234,14 @@ impl State {
             Ok(response) => response,
             Err(error) => {
                 tracing::debug!(broker, %error, "share session failed; opening a new one");
-                session.end(&error, &mut self.results);
+                session.end(&error, &mut self.outcomes);
                 self.routes.wants_refresh = true;
                 return self.report(error);
             }
         };
-        session.handle_response(&response, &mut self.results);
+        self.outcomes.has_durable_locks =
+            response.connection.versions().cluster_version >= CLUSTER_VERSION;
+        session.handle_response(&response, &mut self.outcomes);
         self.lock_duration = response.lock_duration.or(self.lock_duration);
         for (key, name, result) in response.fetched {
             match result {
@@ -248,12 +276,9 @@ impl State {
         }
         self.error = acquired.error.or(self.error.take());
         // The acknowledgement of an earlier delivery must not apply to the new one.
-        let again = acquired.records.iter().filter(|record| record.delivery_count > 1);
-        let again: BTreeSet<_> = again.map(|record| record.offset).collect();
-        if !again.is_empty() {
-            for lock in self.locks.values_mut().filter(|lock| lock.source.key == source.key) {
-                lock.is_superseded |= again.contains(&lock.offset);
-            }
+        for lock in self.locks.values_mut().filter(|lock| lock.source.key == source.key) {
+            lock.is_superseded |=
+                acquired.records.binary_search_by_key(&lock.offset, |it| it.offset).is_ok();
         }
         let source = Arc::new(source);
         let first_id = NEXT_ID.fetch_add(acquired.records.len() as u64, Ordering::Relaxed);
