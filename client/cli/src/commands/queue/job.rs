@@ -1,6 +1,8 @@
 //! The process that `synod queue work` runs for one record.
 
 use std::ffi::{OsStr, OsString};
+use std::fs::File;
+use std::io::{Seek, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
@@ -10,20 +12,28 @@ use std::{env, fmt, io};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use bytes::Bytes;
-use rustix::fs::{Access, access};
+use rustix::fs::{Access, MemfdFlags, access, memfd_create};
 use rustix::process::{Pid, Signal, kill_process_group};
 use synod_client_core::consumer::{Acknowledgement, ConsumerRecord, ShareRecord};
-use tokio::io::AsyncWriteExt;
-use tokio::process::{Child, Command};
+use tokio::io::AsyncReadExt;
+use tokio::process::{Child, ChildStderr, Command};
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use super::processes::Processes;
 use crate::records::json;
 use crate::terminal::output::Failure;
 
 /// The exit code that rejects a record: `EX_DATAERR` of sysexits.h.
 const REJECT_CODE: i32 = 65;
+
+/// The end of a job's standard error that is kept for its dead letter, in bytes.
+const ERROR_SIZE: usize = 900;
+
+/// How long the end of the standard error is waited for. A background process may have it open.
+const ERROR_WAIT: Duration = Duration::from_millis(200);
 
 const PREFIX: &str = "SYNOD_JOB_";
 
@@ -51,9 +61,9 @@ fn cannot_run(program: &OsStr, reason: impl fmt::Display) -> Failure {
     Failure::failed(format!("cannot run {}: {reason}", program.display()))
 }
 
-pub(super) struct Job {
+pub(super) struct Job<'a> {
     child: Child,
-    input: Bytes,
+    processes: &'a Processes,
     started_at: Instant,
 }
 
@@ -62,15 +72,18 @@ pub(super) struct Ended {
     pub(super) exit_code: Option<i32>,
     pub(super) signal: Option<i32>,
     pub(super) duration: Duration,
+    /// The end of its standard error.
+    pub(super) stderr: String,
     has_timed_out: bool,
 }
 
-impl Job {
+impl<'a> Job<'a> {
     /// With `is_json`, the job's standard output goes to standard error.
     pub(super) fn start(
         command: &[OsString],
         record: &ShareRecord,
         is_json: bool,
+        processes: &'a Processes,
     ) -> Result<Self, Failure> {
         let (program, arguments) = (&command[0], &command[1..]);
         let mut command = Command::new(program);
@@ -85,11 +98,14 @@ impl Job {
         if is_json {
             command.stdout(io::stderr());
         }
-        // In a group of its own, the job is spared the terminal's Ctrl-C and can be killed whole.
-        let child = command.args(arguments).stdin(Stdio::piped()).process_group(0).spawn();
+        let child = input(record).and_then(|input| {
+            // In a group of its own, the job is spared the terminal's Ctrl-C and can be killed
+            // whole.
+            command.args(arguments).stdin(input).stderr(Stdio::piped()).process_group(0).spawn()
+        });
         let child = child.map_err(|error| cannot_run(program, error))?;
-        let input = record.value.clone().unwrap_or_default();
-        Ok(Self { child, input, started_at: Instant::now() })
+        child.id().into_iter().for_each(|id| processes.set_running(id, true));
+        Ok(Self { child, processes, started_at: Instant::now() })
     }
 
     pub(super) async fn wait(
@@ -97,19 +113,12 @@ impl Job {
         timeout: Option<Duration>,
         kill: &CancellationToken,
     ) -> Ended {
-        let group = self.child.id().map(u32::cast_signed).and_then(Pid::from_raw);
-        let stdin = self.child.stdin.take();
+        let (id, (tail, stderr)) = (self.child.id(), watch::channel(Vec::new()));
+        let group = id.map(u32::cast_signed).and_then(Pid::from_raw);
+        let copying = tokio::spawn(copy_errors(self.child.stderr.take(), tail));
         let mut has_timed_out = false;
-        let feed = async {
-            if let Some(mut stdin) = stdin {
-                // A job need not read its input.
-                let _ = stdin.write_all(&self.input).await;
-            }
-            std::future::pending().await
-        };
         tokio::select! {
             _ = self.child.wait() => {}
-            () = feed => {}
             () = kill.cancelled() => {}
             () = sleep(timeout.unwrap_or(Duration::MAX)) => has_timed_out = true,
         }
@@ -118,12 +127,39 @@ impl Job {
             let _ = kill_process_group(group, Signal::KILL);
         }
         let status = self.child.wait().await.ok();
+        id.into_iter().for_each(|id| self.processes.set_running(id, false));
+        let _ = tokio::time::timeout(ERROR_WAIT, copying).await;
         Ended {
+            stderr: String::from_utf8_lossy(&stderr.borrow()).trim().into(),
             exit_code: status.and_then(|status| status.code()),
             signal: status.and_then(|status| status.signal()),
             duration: self.started_at.elapsed(),
             has_timed_out,
         }
+    }
+}
+
+/// The record's value as a file in memory. A pipe would end early if the worker were killed.
+fn input(record: &ShareRecord) -> io::Result<File> {
+    let mut file = File::from(memfd_create("job", MemfdFlags::CLOEXEC)?);
+    file.write_all(record.value.as_deref().unwrap_or_default())?;
+    file.rewind()?;
+    Ok(file)
+}
+
+/// Copies a job's standard error to the worker's, and keeps its end.
+async fn copy_errors(mut stderr: Option<ChildStderr>, tail: watch::Sender<Vec<u8>>) {
+    let mut buffer = vec![0; 8 << 10];
+    while let Some(stderr) = &mut stderr
+        && let Ok(size @ 1..) = stderr.read(&mut buffer).await
+    {
+        let chunk = buffer[..size].to_vec();
+        tail.send_modify(|tail| {
+            tail.extend(&chunk);
+            tail.drain(..tail.len().saturating_sub(ERROR_SIZE));
+        });
+        // A slow reader must not hold up the renewal of locks.
+        let _ = spawn_blocking(move || io::stderr().write_all(&chunk)).await;
     }
 }
 

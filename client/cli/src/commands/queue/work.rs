@@ -7,31 +7,31 @@ use clap::Args;
 use futures_util::StreamExt;
 use futures_util::future::{LocalBoxFuture, OptionFuture};
 use futures_util::stream::FuturesUnordered;
-use serde::Serialize;
 use synod_client_core::Error;
-use synod_client_core::admin::{Admin, ConfigChange};
-use synod_client_core::cluster::{Isolation, OffsetSpec, TopicPartition};
 use synod_client_core::consumer::{
     Acknowledgement, AcknowledgementMode, ShareConfig, ShareConsumer, ShareRecord,
 };
-use synod_wire::ErrorCode;
+use synod_wire::jobs::Queue;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::configure::OFFSET_RESET;
 use super::job::{Ended, Job, check_program};
+use super::processes::Processes;
+use super::report::{Reporter, name};
+use super::work_group::{start_new_group_at_earliest, wait_until_empty};
 use crate::access::admin_args::AdminArgs;
 use crate::access::connect::parse_timeout;
 use crate::arguments::complete;
 use crate::arguments::topic_names::suggesting;
-use crate::terminal::output::{Failure, complain, print};
+use crate::terminal::output::{Failure, complain};
 use crate::terminal::stop;
 
-/// How often an idle worker checks whether the queue is empty.
-const IDLE_CHECK: Duration = Duration::from_millis(500);
+/// A second signal within this time is the same request. `timeout` signals both the worker and its
+/// process group.
+const SAME_SIGNAL: Duration = Duration::from_millis(250);
 
-/// A partition whose lag is unknown counts as empty after fetching nothing for this long.
-const UNKNOWN_LAG_WAIT: Duration = Duration::from_secs(10);
+/// A lock is first renewed this early, because a failover keeps a renewed lock unconditionally.
+const FIRST_RENEWAL: Duration = Duration::from_millis(500);
 
 const HELP: &str = "\
 The command is run without a shell. It gets the record's value on standard
@@ -43,7 +43,7 @@ another attempt. SIGINT or SIGTERM lets the running jobs finish; a second signal
 kills them and releases their records.
 
 Examples:
-  synod queue work mail --group mailers --concurrency 8 -- ./send-mail
+  synod queue work mail --concurrency 8 -- ./send-mail
   synod queue work mail --group audit --until-empty -- sh -c 'cat; echo'";
 
 /// Arguments of `queue work`.
@@ -56,9 +56,9 @@ pub struct WorkArgs {
     /// Command to run for each record
     #[arg(last = true, required = true)]
     command: Vec<OsString>,
-    /// Share group to join. A new group starts at the first record
+    /// Share group to join. A new group starts at the first record [default: the topic]
     #[arg(short, long, add = complete::groups())]
-    group: String,
+    group: Option<String>,
     /// Run up to this many jobs at a time
     #[arg(
         short = 'j',
@@ -86,74 +86,36 @@ pub(super) async fn run(args: WorkArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
     let cluster = admin.cluster();
     suggesting(cluster, &args.topic, cluster.topic(&args.topic, false).await).await?;
-    start_new_group_at_earliest(&admin, &args.group).await?;
-    let config = ShareConfig::new(args.group.as_str())
+    let group = args.group.as_ref().unwrap_or(&args.topic).clone();
+    let queue = &Queue { group, topic: args.topic.clone() };
+    let (notes_errors, is_json) = (admin.has_job_commands().await?, args.admin.json);
+    start_new_group_at_earliest(&admin, queue).await?;
+    let config = ShareConfig::new(queue.group.as_str())
         .acknowledgement_mode(AcknowledgementMode::Explicit)
         .record_limit(Some(0));
     let consumer = ShareConsumer::new(cluster.clone(), config)?;
     consumer.subscribe([args.topic.as_str()]);
-    let kill = CancellationToken::new();
-    let result = Worker::new(&args, &consumer, &kill).run(&admin).await;
+    let (kill, processes) = (CancellationToken::new(), Processes::new());
+    let reporter = Reporter { admin: &admin, consumer: &consumer, queue, notes_errors, is_json };
+    let result = tokio::select! {
+        result = Worker::new(&args, reporter, &processes, &kill).run() => result,
+        never = processes.reap_orphans() => match never {},
+    };
+    let interrupted = async {
+        sleep(SAME_SIGNAL).await;
+        stop::asked().await;
+    };
     tokio::select! {
         _ = consumer.close() => result,
-        () = stop::asked() => Err(Failure::failed("interrupted before the worker left its group")),
+        () = interrupted => Err(Failure::failed("interrupted before the worker left its group")),
     }
-}
-
-/// Kafka's default would skip the jobs that were queued before the first worker started.
-async fn start_new_group_at_earliest(admin: &Admin, group: &str) -> Result<(), Failure> {
-    match admin.share_group(group).await {
-        Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => {}
-        Err(Error::Unsupported { .. }) => {
-            return Err(Failure::failed(
-                "the cluster does not support share groups; they need Synod's cluster version 7 \
-                 or Apache Kafka 4.2",
-            ));
-        }
-        Err(error) if error.is_retriable() => return Err(error.into()),
-        // Joining reports the errors that matter.
-        Ok(_) | Err(_) => return Ok(()),
-    }
-    if admin.group(group).await.is_ok_and(|it| it.state != "Dead") {
-        return Err(Failure::failed(format!(
-            "group {group} is a consumer group, not a share group"
-        )));
-    }
-    let configure = async {
-        let configs = admin.group_configs(group).await?;
-        if configs.iter().any(|it| it.name == OFFSET_RESET && it.is_default) {
-            let change = ConfigChange::Set(OFFSET_RESET.into(), "earliest".into());
-            admin.alter_group_configs(group, &[change], false).await?;
-        }
-        admin.wait_for_group_config(group, OFFSET_RESET).await
-    };
-    match configure.await {
-        Err(error) if !error.is_retriable() => complain(&format!(
-            "cannot set {OFFSET_RESET}=earliest, so the new group may skip existing records: {error}"
-        )),
-        result => result?,
-    }
-    Ok(())
-}
-
-/// What `--json` prints for each job.
-#[derive(Serialize)]
-struct Report {
-    topic: String,
-    partition: i32,
-    offset: i64,
-    delivery_count: i16,
-    outcome: &'static str,
-    exit_code: Option<i32>,
-    signal: Option<i32>,
-    duration_ms: u128,
-    /// Why the broker did not confirm the outcome.
-    error: Option<String>,
 }
 
 struct Worker<'a> {
     args: &'a WorkArgs,
     consumer: &'a ShareConsumer,
+    reporter: Reporter<'a>,
+    processes: &'a Processes,
     kill: &'a CancellationToken,
     jobs: FuturesUnordered<LocalBoxFuture<'a, (ShareRecord, Ended)>>,
     /// Jobs that have ended, until the broker has responded to their acknowledgement.
@@ -164,15 +126,31 @@ struct Worker<'a> {
 }
 
 impl<'a> Worker<'a> {
-    fn new(args: &'a WorkArgs, consumer: &'a ShareConsumer, kill: &'a CancellationToken) -> Self {
+    fn new(
+        args: &'a WorkArgs,
+        reporter: Reporter<'a>,
+        processes: &'a Processes,
+        kill: &'a CancellationToken,
+    ) -> Self {
         let (jobs, reports) = Default::default();
         let (started_count, is_stopping, failure) = (0, false, None);
-        Self { args, consumer, kill, jobs, reports, started_count, is_stopping, failure }
+        Self {
+            args,
+            consumer: reporter.consumer,
+            reporter,
+            processes,
+            kill,
+            jobs,
+            reports,
+            started_count,
+            is_stopping,
+            failure,
+        }
     }
 
-    async fn run(mut self, admin: &'a Admin) -> Result<(), Failure> {
+    async fn run(mut self) -> Result<(), Failure> {
         let mut signal = Box::pin(stop::asked());
-        let mut has_signal = false;
+        let mut signalled_at = None;
         let mut emptied = None;
         loop {
             self.consumer.set_record_limit(Some(self.record_limit()));
@@ -180,7 +158,9 @@ impl<'a> Worker<'a> {
             if is_idle && self.record_limit() == 0 {
                 return self.failure.map_or(Ok(()), Err);
             }
-            let new = || Box::pin(wait_until_empty(admin, self.consumer, self.args));
+            let new = || {
+                Box::pin(wait_until_empty(self.reporter.admin, self.consumer, self.reporter.queue))
+            };
             emptied = (is_idle && self.args.until_empty).then(|| emptied.unwrap_or_else(new));
             tokio::select! {
                 polled = self.consumer.poll(Duration::MAX) => match polled {
@@ -191,9 +171,7 @@ impl<'a> Worker<'a> {
                     Err(error) => self.fail(error.into()),
                 },
                 Some((record, ended)) = self.jobs.next() => {
-                    // The limit goes down first, since the acknowledgement frees a place under it.
-                    self.consumer.set_record_limit(Some(self.record_limit()));
-                    self.finish(record, ended);
+                    self.reports.push(Box::pin(self.reporter.finish(record, ended)));
                 }
                 Some(printed) = self.reports.next() => printed.unwrap_or_else(|it| self.fail(it)),
                 Some(result) = OptionFuture::from(emptied.as_mut()) => {
@@ -202,7 +180,9 @@ impl<'a> Worker<'a> {
                 }
                 () = &mut signal => {
                     signal = Box::pin(stop::asked());
-                    self.handle_signal(std::mem::replace(&mut has_signal, true));
+                    if signalled_at.is_none_or(|at: Instant| at.elapsed() >= SAME_SIGNAL) {
+                        self.handle_signal(signalled_at.replace(Instant::now()).is_some());
+                    }
                 }
             }
         }
@@ -210,7 +190,7 @@ impl<'a> Worker<'a> {
 
     fn record_limit(&self) -> usize {
         let left = self.args.count.unwrap_or(usize::MAX).saturating_sub(self.started_count);
-        // A command that cannot be started must cost only one record a delivery attempt.
+        // A command that cannot be started must hold up only one record.
         let concurrency = if self.started_count == 0 { 1 } else { self.args.concurrency.into() };
         if self.is_stopping { 0 } else { left.saturating_add(self.jobs.len()).min(concurrency) }
     }
@@ -234,7 +214,7 @@ impl<'a> Worker<'a> {
     fn start(&mut self, record: ShareRecord) {
         let (args, consumer, kill) = (self.args, self.consumer, self.kill);
         if !self.is_stopping {
-            match Job::start(&args.command, &record, args.admin.json) {
+            match Job::start(&args.command, &record, args.admin.json, self.processes) {
                 Ok(job) => {
                     self.started_count += 1;
                     return self.jobs.push(Box::pin(async move {
@@ -249,106 +229,22 @@ impl<'a> Worker<'a> {
             }
         }
         consumer.set_record_limit(Some(0));
-        consumer.acknowledge(&record, Acknowledgement::Release);
+        consumer.release_unused(&record);
     }
-
-    fn finish(&mut self, record: ShareRecord, ended: Ended) {
-        let kind = ended.acknowledgement();
-        let confirmation = self.consumer.acknowledge(&record, kind);
-        let is_json = self.args.admin.json;
-        self.reports.push(Box::pin(async move {
-            let outcome = match kind {
-                Acknowledgement::Accept => "accepted",
-                Acknowledgement::Reject => "rejected",
-                Acknowledgement::Release | Acknowledgement::Renew => "released",
-            };
-            let error = confirmation.await.err().map(|error| error.to_string());
-            if is_json {
-                let report = Report {
-                    topic: record.topic.to_string(),
-                    partition: record.partition,
-                    offset: record.offset,
-                    delivery_count: record.delivery_count,
-                    outcome,
-                    exit_code: ended.exit_code,
-                    signal: ended.signal,
-                    duration_ms: ended.duration.as_millis(),
-                    error,
-                };
-                return print(&(serde_json::to_string(&report).map_err(Failure::failed)? + "\n"));
-            }
-            let job = name(&record);
-            match error {
-                Some(error) => complain(&format!(
-                    "{job}: {ended}; the acknowledgement failed, so the job may run again: {error}"
-                )),
-                None if kind != Acknowledgement::Accept => {
-                    complain(&format!("{job}: {ended}; {outcome}"))
-                }
-                None => {}
-            }
-            Ok(())
-        }));
-    }
-}
-
-fn name(record: &ShareRecord) -> String {
-    let ShareRecord { record, delivery_count, .. } = record;
-    let (topic, partition, offset) = (&record.topic, record.partition, record.offset);
-    format!("{topic}-{partition}, offset {offset}, delivery {delivery_count}")
 }
 
 /// Renews the record's lock for as long as it is polled.
 async fn keep_locked(consumer: &ShareConsumer, record: &ShareRecord) -> std::convert::Infallible {
-    let mut has_failed = false;
+    let (mut has_failed, mut longest) = (false, FIRST_RENEWAL);
     loop {
-        sleep(consumer.lock_duration().unwrap_or(Duration::from_secs(15)) / 3).await;
+        let interval = consumer.lock_duration().unwrap_or(Duration::from_secs(15)) / 3;
+        sleep(interval.min(std::mem::replace(&mut longest, Duration::MAX))).await;
         // A renewal also fails when another record of the partition has lost its lock.
         if let Err(error) = consumer.acknowledge(record, Acknowledgement::Renew).await
             && !std::mem::replace(&mut has_failed, true)
         {
             let job = name(record);
             complain(&format!("{job}: cannot renew the lock, so the job may run twice: {error}"));
-        }
-    }
-}
-
-/// Waits until the group has finished every record of the topic.
-async fn wait_until_empty(
-    admin: &Admin,
-    consumer: &ShareConsumer,
-    args: &WorkArgs,
-) -> Result<(), Error> {
-    // A group that is being created has no offsets to describe.
-    while consumer.lock_duration().is_none() && admin.share_group(&args.group).await.is_err() {
-        sleep(IDLE_CHECK).await;
-    }
-    let idle_since = Instant::now();
-    loop {
-        sleep(IDLE_CHECK).await;
-        let cluster = admin.cluster();
-        let topic = cluster.topic(&args.topic, false).await?;
-        let offsets = admin.share_group_offsets(&args.group).await?;
-        let lag = |partition: &TopicPartition| offsets.get(partition)?.as_ref().ok()?.lag;
-        let all = topic.partitions.iter().map(|it| TopicPartition::new(&*topic.name, it.index));
-        if all.clone().any(|partition| lag(&partition).is_some_and(|lag| lag > 0)) {
-            continue;
-        }
-        // The lag is unknown until the group has stored a start offset for the partition.
-        let unknown = all.filter(|partition| lag(partition).is_none());
-        let list = |spec| cluster.list_offsets(unknown.clone(), spec, Isolation::ReadUncommitted);
-        let (starts, ends) = (list(OffsetSpec::Beginning).await, list(OffsetSpec::End).await);
-        let is_empty = starts.values().zip(ends.values()).all(
-            |pair| matches!(pair, (Ok(Some(start)), Ok(Some(end))) if start.offset == end.offset),
-        );
-        let assigned = consumer.assignment();
-        let has_no_records = idle_since.elapsed() > UNKNOWN_LAG_WAIT
-            && unknown
-                .clone()
-                .all(|it| assigned.contains(&it) && !matches!(offsets.get(&it), Some(Err(_))))
-            && ends.values().all(Result::is_ok);
-        if is_empty || has_no_records {
-            return Ok(());
         }
     }
 }
