@@ -1,23 +1,25 @@
-//! `synod queue redrive`
+//! `synod queue redrive`, `retry` and `discard`
 //!
-//! Each transaction appends some records to their topics, and commits how far the dead-letter topic
-//! has been read as the offset of a consumer group. A later run starts from those offsets, and its
-//! transactional id fences any earlier run. Since committed offsets expire, the dead letters that
-//! were moved are also deleted.
+//! Each transaction appends some records to their topics, and commits which dead letters are still
+//! pending. A later run starts from there, and its transactional id fences any earlier run. Since
+//! committed offsets expire, the dead letters before the first pending one are also deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use clap::Args;
-use synod_client_core::admin::Admin;
-use synod_client_core::cluster::{Isolation, OffsetSpec, TopicPartition};
-use synod_client_core::consumer::{
-    CommittedOffset, Consumer, ConsumerConfig, ConsumerRecord, OffsetReset, Start,
+use synod_client_core::Compression;
+use synod_client_core::admin::{Admin, ConfigResource};
+use synod_client_core::cluster::{Isolation, TopicPartition};
+use synod_client_core::consumer::{ConsumerRecord, Start};
+use synod_client_core::producer::{
+    ProducerConfig, ProducerRecord, TransactionError, TransactionalProducer,
 };
-use synod_client_core::producer::{ProducerConfig, ProducerRecord, TransactionalProducer};
+use synod_wire::ErrorCode;
 use synod_wire::security::Escaped;
 
 use super::configure::{DEAD_LETTER_TOPIC, own_configs};
+use super::letter::{Origin, Originals, POLL_TIMEOUT, consumer, fingerprint, origin};
+use super::pending::{PendingLetters, progress_id};
 use crate::access::admin_args::AdminArgs;
 use crate::arguments::complete;
 use crate::commands::group;
@@ -25,16 +27,14 @@ use crate::reports::RedriveCounts;
 use crate::terminal::output::{Failure, complain, print};
 use crate::terminal::progress::Progress;
 
-/// The prefix of the headers that the broker adds to a dead letter.
-const HEADER_PREFIX: &str = "__dlq.errors.";
-
-/// Dead letters in one transaction.
-const TRANSACTION_RECORDS: usize = 200;
-
 /// Records that are remembered in order to recognize a second dead letter of one of them.
 const REMEMBERED_RECORDS: usize = 1 << 20;
 
-const POLL_TIMEOUT: Duration = Duration::from_secs(1);
+/// More than any record that a broker accepts.
+const REQUEST_SIZE: usize = 96 << 20;
+
+/// Skipped dead letters that are named.
+const NAMED_LETTERS: u64 = 20;
 
 /// Arguments of `queue redrive`.
 #[derive(Debug, Args)]
@@ -62,223 +62,308 @@ pub struct RedriveArgs {
     admin: AdminArgs,
 }
 
-/// A record's partition and offset.
-type Origin = (TopicPartition, i64);
+/// Arguments of `queue retry` and `queue discard`.
+#[derive(Debug, Args)]
+#[command(after_help = "`synod consume dlq.GROUP --exit --json` and the console show the offsets.")]
+pub struct LettersArgs {
+    /// Id of the share group
+    #[arg(add = complete::groups())]
+    group: String,
+    /// Positions in the dead-letter topic
+    #[arg(required = true, value_name = "[PARTITION:]OFFSET", value_parser = parse_position)]
+    letters: Vec<(i32, i64)>,
+    /// Read this dead-letter topic [default: the one in the group's configs]
+    #[arg(long, value_name = "TOPIC", add = complete::topics())]
+    from: Option<String>,
+    #[command(flatten)]
+    admin: AdminArgs,
+}
+
+fn parse_position(text: &str) -> Result<(i32, i64), &'static str> {
+    let (partition, offset) = text.split_once(':').unwrap_or(("0", text));
+    partition.parse().ok().zip(offset.parse().ok()).ok_or("expected an offset such as 17 or 2:17")
+}
 
 struct Redrive<'a> {
     admin: &'a Admin,
-    group: &'a str,
-    /// The consumer group that has the progress, and the transactional id.
-    id: String,
+    args: &'a RedriveArgs,
+    /// The chosen dead letters that have not been found yet; `None`: all.
+    chosen: Option<BTreeSet<(i32, i64)>>,
+    discards: bool,
     /// `None` in a dry run.
     producer: Option<TransactionalProducer>,
-    /// The queue's partitions. Anyone who can write to the dead-letter topic can name others.
-    partitions: BTreeSet<TopicPartition>,
-    /// The records last read from one of them.
-    originals: Vec<ConsumerRecord>,
-    seen: BTreeSet<Origin>,
+    /// The queue's partitions with their size limits. Anyone who can write to the dead-letter topic
+    /// can name others.
+    partitions: BTreeMap<TopicPartition, usize>,
+    originals: Originals,
+    seen: BTreeSet<(Origin, u64)>,
     report: RedriveCounts,
     progress: Progress,
 }
 
+/// One partition of the dead-letter topic.
+struct Source {
+    partition: TopicPartition,
+    pending: PendingLetters,
+    /// The offsets and the records of the next transaction.
+    offsets: Vec<i64>,
+    records: Vec<ProducerRecord>,
+}
+
 pub(super) async fn run(args: RedriveArgs) -> Result<(), Failure> {
-    let (admin, group) = (args.admin.admin().await?, &args.group);
+    Box::pin(redrive(args, None, false)).await
+}
+
+pub(super) async fn run_single(args: LettersArgs, discards: bool) -> Result<(), Failure> {
+    let LettersArgs { group, letters, from, admin } = args;
+    let args = RedriveArgs { group, from, keep: false, dry_run: false, admin };
+    Box::pin(redrive(args, Some(letters.into_iter().collect()), discards)).await
+}
+
+async fn redrive(
+    args: RedriveArgs,
+    chosen: Option<BTreeSet<(i32, i64)>>,
+    discards: bool,
+) -> Result<(), Failure> {
+    let (admin, group) = (&args.admin.admin().await?, &args.group);
     let topic = match &args.from {
         Some(topic) => Some(topic.clone()),
-        None => own_configs(&admin, group).await?.remove(DEAD_LETTER_TOPIC),
+        None => own_configs(admin, group).await?.remove(DEAD_LETTER_TOPIC),
     };
     let topic = topic.filter(|it| !it.is_empty()).ok_or_else(|| {
         Failure::failed(format!("queue {group} has no dead-letter topic: specify one with --from"))
     })?;
-    let partitions = BTreeSet::from_iter(admin.share_group_offsets(group).await?.into_keys());
-    if partitions.is_empty() {
-        return Err(Failure::failed(format!("queue {group} does not exist or has no topics")));
-    }
-    let (id, cluster) = (format!("{group}.redrive"), admin.cluster());
-    let producer = match args.dry_run {
-        true => None,
-        false => {
-            Some(TransactionalProducer::new(cluster.clone(), &id, ProducerConfig::default()).await?)
-        }
-    };
-    // Only now is the last transaction of an earlier run complete.
-    let committed = admin.group_offsets(&id).await?;
-    let sources = group::named(&admin, std::slice::from_ref(&topic)).await?;
-    // A record that fails again during the run stays a dead letter.
-    let ends = cluster.list_offsets(sources, OffsetSpec::End, Isolation::ReadCommitted).await;
+    let (partitions, progress) = (size_limits(admin, group).await?, Progress::new("record", None));
+    let (producer, originals, seen, report) = Default::default();
     let mut redrive = Redrive {
-        admin: &admin,
-        group,
-        id,
+        admin,
+        args: &args,
+        chosen,
+        discards,
         producer,
         partitions,
-        originals: Vec::new(),
-        seen: BTreeSet::new(),
-        report: RedriveCounts::default(),
-        progress: Progress::new("record", None),
+        originals,
+        seen,
+        report,
+        progress,
     };
-    for (source, end) in ends {
-        let done = committed.get(&source).map_or(0, |it| it.offset);
-        let kept = redrive.drain(&source, done, end?.map_or(0, |it| it.offset)).await?;
+    redrive.connect(Compression::None).await?;
+    // Only now is the last transaction of an earlier run complete. A record that fails again during
+    // this run stays a dead letter.
+    for (index, pending) in PendingLetters::load(admin, group, &topic).await? {
+        let (partition, (offsets, records)) =
+            (TopicPartition::new(&*topic, index), Default::default());
+        let mut source = Source { partition, pending, offsets, records };
+        let kept = redrive.drain(&mut source).await?;
         if kept > 0 && !args.keep && !args.dry_run {
-            let deleted = admin.delete_records([(source, Some(kept))].into()).await;
+            let deleted = admin.delete_records([(source.partition, Some(kept))].into()).await;
             group::failures(deleted).for_each(|error| {
                 complain(&format!("cannot delete the dead letters that were moved: {error}"));
             });
         }
     }
+    for position in redrive.chosen.take().unwrap_or_default() {
+        redrive.skip(position, "the queue has no pending dead letter there");
+    }
     let Redrive { report, progress, .. } = redrive;
     drop(progress);
     let skipped = report.skipped;
-    args.admin.report(report, |RedriveCounts { moved, .. }| {
-        let verb = if args.dry_run { "would move" } else { "moved" };
-        print(&format!("{verb} {moved} dead letters from {}\n", Escaped(&topic)))
+    args.admin.report(report, |RedriveCounts { moved, discarded, duplicates, .. }| {
+        let verb = if discards {
+            "discarded"
+        } else if args.dry_run {
+            "would move"
+        } else {
+            "moved"
+        };
+        let copies = if *duplicates > 0 {
+            format!(", without {duplicates} duplicates")
+        } else {
+            String::new()
+        };
+        print(&format!(
+            "{verb} {} dead letters from {}{copies}\n",
+            moved + discarded,
+            Escaped(&topic)
+        ))
     })?;
     match skipped {
         0 => Ok(()),
-        count => Err(Failure::failed(format!(
-            "skipped {count} dead letters: their records are no longer in the queue's topics"
-        ))),
+        count => Err(Failure::failed(format!("skipped {count} dead letters"))),
+    }
+}
+
+/// The queue's partitions, each with its topic's `max.message.bytes` or else the default.
+async fn size_limits(
+    admin: &Admin,
+    group: &str,
+) -> Result<BTreeMap<TopicPartition, usize>, Failure> {
+    let known = admin.share_group_offsets(group).await?.into_keys();
+    let mut limits = BTreeMap::new();
+    for topic in BTreeSet::from_iter(known.map(|it| it.topic.to_string())) {
+        let configs = admin.describe_config(&ConfigResource::Topic(topic.clone())).await;
+        let limit = configs.into_iter().flatten().find(|it| it.name == "max.message.bytes");
+        let limit = limit.and_then(|it| it.value?.parse().ok()).unwrap_or(1 << 20);
+        limits.extend(group::named(admin, &[topic]).await?.into_iter().map(|it| (it, limit)));
+    }
+    match limits.is_empty() {
+        true => Err(Failure::failed(format!("queue {group} does not exist or has no topics"))),
+        false => Ok(limits),
     }
 }
 
 impl Redrive<'_> {
-    /// Moves the group's dead letters from `done` to `end` of one partition. Returns the offset of
-    /// the first record that has to stay.
-    async fn drain(
-        &mut self,
-        source: &TopicPartition,
-        done: i64,
-        end: i64,
-    ) -> Result<i64, Failure> {
+    async fn connect(&mut self, compression: Compression) -> Result<(), Failure> {
+        if !self.args.dry_run {
+            let config = ProducerConfig::default().compression(compression);
+            let config = config.max_request_size(REQUEST_SIZE).buffer_size(REQUEST_SIZE);
+            let (cluster, id) = (self.admin.cluster().clone(), progress_id(&self.args.group));
+            self.producer = Some(TransactionalProducer::new(cluster, &id, config).await?);
+        }
+        Ok(())
+    }
+
+    /// Handles the group's dead letters in one partition. Returns the offset of the first record
+    /// that has to stay.
+    async fn drain(&mut self, source: &mut Source) -> Result<i64, Failure> {
+        let (partition, end) = (&source.partition.clone(), source.pending.end);
         let mut consumer =
-            self.consumer(source, Start::Beginning, Isolation::ReadCommitted).await?;
-        let mut kept = end;
-        while consumer.position(source)? < end {
-            let mut records = Vec::new();
+            consumer(self.admin, partition, Start::Beginning, Isolation::ReadCommitted).await?;
+        // The offsets from `passed` to the current one have no pending letter of this group.
+        let (mut kept, mut passed) = (end, 0);
+        while consumer.position(partition)? < end
+            && (kept == end || self.chosen.as_ref().is_none_or(|it| !it.is_empty()))
+        {
             for letter in consumer.poll(POLL_TIMEOUT).await?.iter().filter(|it| it.offset < end) {
-                let Some(origin) = origin(letter, self.group) else {
-                    kept = kept.min(letter.offset);
+                let offset = letter.offset;
+                let Some(origin) = origin(letter, &self.args.group) else {
+                    kept = kept.min(offset);
                     continue;
                 };
-                if !self.partitions.contains(&origin.0) {
-                    self.report.skipped += u64::from(letter.offset >= done);
-                    kept = kept.min(letter.offset);
+                if !source.pending.contains(offset) {
                     continue;
                 }
-                if self.seen.len() == REMEMBERED_RECORDS {
-                    self.seen.clear();
-                }
-                if letter.offset < done || !self.seen.insert(origin.clone()) {
-                    continue;
-                }
-                match self.restore(letter, &origin).await? {
-                    Some(record) => records.push(record),
-                    None => self.report.skipped += 1,
+                let is_chosen =
+                    self.chosen.as_mut().is_none_or(|it| it.remove(&(letter.partition, offset)));
+                if is_chosen && self.take(source, letter, origin).await? {
+                    source.pending.remove(passed..offset + 1);
+                    source.offsets.push(offset);
+                } else {
+                    (kept, passed) = (kept.min(offset), offset + 1);
                 }
             }
-            let position = consumer.position(source)?.min(end);
-            if position > done {
-                self.commit(records, source, position).await?;
-            }
+            self.flush(source).await?;
         }
         Ok(kept)
     }
 
-    /// The record of a dead letter, ready to be appended again.
-    async fn restore(
+    /// Adds a dead letter's record to the next transaction. Returns false if it must be skipped.
+    async fn take(
         &mut self,
+        source: &mut Source,
         letter: &ConsumerRecord,
-        origin @ (partition, _): &Origin,
-    ) -> Result<Option<ProducerRecord>, Failure> {
-        let is_copy = letter.key.is_some() || letter.value.is_some();
-        let Some(found) = (if is_copy { Some(letter) } else { self.original(origin).await? })
+        origin: Origin,
+    ) -> Result<bool, Failure> {
+        let (position, identity) =
+            ((letter.partition, letter.offset), (origin, fingerprint(letter)));
+        if self.discards || self.seen.contains(&identity) {
+            *if self.discards {
+                &mut self.report.discarded
+            } else {
+                &mut self.report.duplicates
+            } += 1;
+            return Ok(true);
+        }
+        let Some(&limit) = self.partitions.get(&identity.0.0) else {
+            return Ok(self.skip(position, "its partition is no longer in the queue's topics"));
+        };
+        let Some((record, size)) = self.originals.restore(self.admin, letter, &identity.0).await?
         else {
-            return Ok(None);
+            return Ok(self.skip(position, "its record is no longer in the queue's topics"));
         };
-        let mut record =
-            ProducerRecord::new(partition.topic.clone()).partition(partition.partition);
-        if let Some(key) = &found.key {
-            record = record.key(key.clone());
+        if size <= limit {
+            source.records.push(record);
+        } else if !self.move_alone(source, letter.offset, record).await? {
+            return Ok(self
+                .skip(position, "it is too large; raise max.message.bytes of the queue's topic"));
         }
-        if let Some(value) = &found.value {
-            record = record.value(value.clone());
+        if self.seen.len() == REMEMBERED_RECORDS {
+            self.seen.clear();
         }
-        let headers = found.headers.iter().filter(|(name, _)| !name.starts_with(HEADER_PREFIX));
-        Ok(Some(headers.fold(record, |record, (name, value)| record.header(name, value.clone()))))
+        self.seen.insert(identity);
+        self.report.moved += 1;
+        Ok(true)
     }
 
-    /// Reads a record, unless retention or compaction has removed it.
-    async fn original(
+    /// Counts and names a dead letter that stays. Returns false: it is not taken.
+    fn skip(&mut self, (partition, offset): (i32, i64), reason: &str) -> bool {
+        self.report.skipped += 1;
+        if self.report.skipped <= NAMED_LETTERS {
+            complain(&format!("skipped dead letter {partition}:{offset}: {reason}"));
+        }
+        false
+    }
+
+    /// Moves a record that may fit only if it is compressed. Returns false if it does not fit.
+    /// Workers would run the other records of an aborted transaction, so it has none.
+    async fn move_alone(
         &mut self,
-        (partition, offset): &Origin,
-    ) -> Result<Option<&ConsumerRecord>, Failure> {
-        let is_wanted = |it: &ConsumerRecord| {
-            (it.offset, it.partition, &it.topic) == (*offset, partition.partition, &partition.topic)
-        };
-        if !self.originals.iter().any(is_wanted) {
-            let start = Start::Offset(offset.unsigned_abs());
-            let mut consumer = self.consumer(partition, start, Isolation::ReadUncommitted).await?;
-            loop {
-                self.originals = consumer.poll(POLL_TIMEOUT).await?;
-                let (at, end) = (consumer.position(partition)?, consumer.high_watermark(partition));
-                if !self.originals.is_empty() || end.is_some_and(|end| at >= end) {
-                    break;
-                }
-            }
+        source: &mut Source,
+        offset: i64,
+        record: ProducerRecord,
+    ) -> Result<bool, Failure> {
+        self.flush(source).await?;
+        let mut pending = source.pending.clone();
+        pending.remove(offset..offset + 1);
+        let mut is_moved = false;
+        for compression in [Compression::Zstd, Compression::None] {
+            self.connect(compression).await?;
+            is_moved =
+                is_moved || self.commit(&source.partition, &pending, vec![record.clone()]).await?;
         }
-        Ok(self.originals.iter().find(|it| is_wanted(it)))
+        Ok(is_moved)
     }
 
-    async fn consumer(
-        &self,
-        partition: &TopicPartition,
-        start: Start,
-        isolation: Isolation,
-    ) -> Result<Consumer, Failure> {
-        let cluster = self.admin.cluster();
-        let config = ConsumerConfig::default()
-            .isolation(isolation)
-            .offset_reset(OffsetReset::Beginning)
-            .max_poll_records(TRANSACTION_RECORDS)
-            .retry_timeout(Some(cluster.config().operation_timeout));
-        let mut consumer = Consumer::new(cluster.clone(), config)?;
-        consumer.assign([(partition.clone(), start)]).await?;
-        Ok(consumer)
-    }
-
-    async fn commit(
-        &mut self,
-        records: Vec<ProducerRecord>,
-        source: &TopicPartition,
-        position: i64,
-    ) -> Result<(), Failure> {
-        let count = records.len() as u64;
-        if let Some(producer) = &mut self.producer {
-            let transaction = producer.begin().await.map_err(Failure::failed)?;
-            let offsets = BTreeMap::from([(source.clone(), CommittedOffset::new(position))]);
-            // An error of these makes the commit abort the transaction, and report that error.
-            for record in records {
-                transaction.send(record).await.ok();
+    async fn flush(&mut self, source: &mut Source) -> Result<(), Failure> {
+        let (offsets, records) =
+            (std::mem::take(&mut source.offsets), std::mem::take(&mut source.records));
+        if !offsets.is_empty() && !self.args.dry_run {
+            if !self.commit(&source.partition, &source.pending, records).await? {
+                return Err(Failure::failed(
+                    "a record is too large; raise max.message.bytes of the queue's topic",
+                ));
             }
-            transaction.send_group_offsets(&self.id, &offsets).await.ok();
-            transaction.commit().await.map_err(Failure::failed)?;
+            source.pending.finish(self.admin, &source.partition, &offsets).await?;
         }
-        self.report.moved += count;
         self.progress.show(self.report.moved);
         Ok(())
     }
-}
 
-/// Where the record of a dead letter stood; `None` if it is not a dead letter of this group.
-fn origin(letter: &ConsumerRecord, group: &str) -> Option<Origin> {
-    let header = |field| {
-        let is_it = |name: &str| name.strip_prefix(HEADER_PREFIX) == Some(field);
-        // The broker's headers come after the record's own.
-        let (_, value) = letter.headers.iter().rfind(|(name, _)| is_it(name))?;
-        std::str::from_utf8(value.as_ref()?).ok()
-    };
-    header("group").filter(|it| *it == group)?;
-    let partition = TopicPartition::new(header("topic")?, header("partition")?.parse().ok()?);
-    Some((partition, header("offset")?.parse().ok()?))
+    /// Returns false if a record is too large.
+    async fn commit(
+        &mut self,
+        source: &TopicPartition,
+        pending: &PendingLetters,
+        records: Vec<ProducerRecord>,
+    ) -> Result<bool, Failure> {
+        let Some(producer) = &mut self.producer else { return Ok(true) };
+        let scattered =
+            "too many scattered dead letters are left; retry or discard the oldest ones first";
+        let offset = pending.to_offset().ok_or_else(|| Failure::failed(scattered))?;
+        let transaction = producer.begin().await.map_err(Failure::failed)?;
+        // An error of these makes the commit abort the transaction, and report that error.
+        for record in records {
+            transaction.send(record).await.ok();
+        }
+        let offsets = BTreeMap::from([(source.clone(), offset)]);
+        transaction.send_group_offsets(&progress_id(&self.args.group), &offsets).await.ok();
+        match transaction.commit().await {
+            Err(TransactionError::Aborted(it))
+                if it.code() == Some(ErrorCode::MESSAGE_TOO_LARGE) =>
+            {
+                Ok(false)
+            }
+            result => result.map(|()| true).map_err(Failure::failed),
+        }
+    }
 }
