@@ -32,6 +32,7 @@ use clap::Subcommand;
 pub use command_line::{
     CommandError, CommandHelp, CommandLine, CommandOutput, Effect, ErrorKind, Parameter,
 };
+pub use commands::access_key::AccessKeyCommand;
 pub use commands::acl::AclCommand;
 pub use commands::cluster::ClusterCommand;
 pub use commands::cluster::config::OtherSettings;
@@ -44,6 +45,8 @@ pub use commands::mirror::MirrorCommand;
 pub use commands::produce::ProduceArgs;
 pub use commands::profile::ProfileArgs;
 pub use commands::queue::QueueCommand;
+#[doc(hidden)]
+pub use commands::queue::pending::PendingLetters;
 pub use commands::quota::QuotaCommand;
 pub use commands::topic::args::TopicCommand;
 pub use commands::transaction::TransactionCommand;

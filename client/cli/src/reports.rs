@@ -119,8 +119,13 @@ pub struct QueuePartition {
 #[derive(Debug, Default, Serialize)]
 pub struct RedriveCounts {
     pub moved: u64,
-    /// Dead letters whose record is gone, or of a topic that the queue does not have.
+    /// Dead letters whose record is gone or too large, or of a topic that the queue does not have.
     pub skipped: u64,
+    #[serde(skip_serializing_if = "is_zero")]
+    pub discarded: u64,
+    /// Second dead letters of records that were moved.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub duplicates: u64,
 }
 
 /// A transactional id in `transaction list`.
@@ -312,4 +317,8 @@ pub struct ListedUser {
 pub struct Credential {
     pub iterations: i32,
     pub mechanism: &'static str,
+}
+
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }

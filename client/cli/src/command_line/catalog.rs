@@ -43,7 +43,7 @@ const COMMANDS: [(Effect, &str); 3] = [
         "acl allow,cluster config set,cluster config unset,cluster undrain,group config,kv put,\
          kv quota,queue alter,queue create,quota set,topic alter,topic create,topic reassign,\
          user create,mirror alter,mirror check,mirror create,mirror pause,mirror resume,\
-         topic undelete",
+         topic undelete,queue retry",
     ),
     (
         Effect::Destructive,
@@ -51,7 +51,7 @@ const COMMANDS: [(Effect, &str); 3] = [
          cluster rebalance,group delete,group offset-delete,group reset,kv delete,lease revoke,\
          queue delete,queue redrive,queue reset,quota delete,topic add-partitions,topic delete,\
          topic trim,transaction abort,user delete,mirror delete,mirror failover,mirror promote,\
-         topic purge",
+         topic purge,queue purge,queue discard",
     ),
 ];
 

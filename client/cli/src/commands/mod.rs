@@ -1,5 +1,6 @@
 //! The commands, each in a file or a folder of its name.
 
+pub(crate) mod access_key;
 pub(crate) mod acl;
 pub(crate) mod cluster;
 pub(crate) mod consume;

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use clap::Args;
 use futures_util::FutureExt;
 use synod_client_core::producer::{Acks, Delivery, Producer, ProducerConfig, Receipt};
+use synod_wire::schedule::SCHEDULE_ID;
 use tokio::sync::mpsc;
 
 use crate::access::Access;
@@ -104,11 +105,12 @@ pub(crate) async fn run(args: ProduceArgs) -> Result<(), Failure> {
     let cluster = args.access.cluster(&args.connect).await?;
     let topic = args.topic.as_deref().or(args.topic_option.as_deref()).unwrap_or_default();
     warn_if_mistyped(&cluster, topic).await;
-    shape.keyless_partition = args.schedule.prepare(&cluster, topic).await?;
+    shape.topic = args.schedule.topic(&cluster, topic).await?.into();
     let producer = Producer::new(cluster.clone(), config)?;
     if args.schedule.cancel {
-        let receipt = producer.write(shape.build(Given::default())).await?;
-        return Ok(Sent::new(args.json).tell(&receipt)?);
+        let (receipt, matched) = producer.write_scheduled(shape.build(Given::default())).await?;
+        args.schedule.report(matched);
+        return Ok(Sent { matched, ..Sent::new(args.json) }.tell(&receipt)?);
     }
     let in_bytes = input.size.filter(|_| args.count.is_none());
     let progress = progress(&args, in_bytes);
@@ -131,6 +133,9 @@ pub(crate) async fn run(args: ProduceArgs) -> Result<(), Failure> {
     }
     producer.close().await;
     drop(source);
+    if args.schedule.schedule_id.is_some() && sent.written > 0 {
+        args.schedule.report(sent.matched);
+    }
     match sent.failure(&place(&args)) {
         Some(mut reason) => {
             reason.extend(suggestion(&cluster, topic).await.map(|it| format!("; {it}")));
@@ -160,6 +165,7 @@ async fn send(
     sent: &mut Sent,
 ) -> Result<(), Failure> {
     let (mut number, mut size) = (0, 0);
+    let has_schedule_id = shape.headers.iter().any(|(name, _)| name == SCHEDULE_ID);
     let mut group = Vec::new().into_iter();
     while number < limit && sent.failed.is_none() {
         let Some(piece) = group.next() else {
@@ -182,7 +188,13 @@ async fn send(
             shape.record(piece.bytes)
         });
         let taken = match record {
-            Ok(Some(record)) => producer.send(record).await.map_err(|error| error.to_string()),
+            Ok(Some(mut record)) => {
+                if has_schedule_id {
+                    sent.settle_all().await?;
+                    sent.matched = producer.route_scheduled(&mut record).await?;
+                }
+                producer.send(record).await.map_err(|error| error.to_string())
+            }
             Ok(None) => continue,
             Err(reason) => Err(reason),
         };
@@ -226,6 +238,8 @@ struct Sent {
     /// Each with its number in the input, from 1.
     deliveries: VecDeque<(u64, Delivery)>,
     written: u64,
+    /// Whether the schedule id of the latest record was pending.
+    matched: Option<bool>,
     /// The first record that is not written, and why.
     failed: Option<(u64, String)>,
     /// Where it is told what became of them, if it is.
@@ -235,7 +249,7 @@ struct Sent {
 impl Sent {
     fn new(is_told: bool) -> Self {
         let told = is_told.then(|| BufWriter::new(io::stdout()));
-        Self { deliveries: VecDeque::new(), written: 0, failed: None, told }
+        Self { deliveries: VecDeque::new(), written: 0, matched: None, failed: None, told }
     }
 
     async fn settle_all(&mut self) -> Result<(), Failure> {
@@ -273,7 +287,7 @@ impl Sent {
 
     fn tell(&mut self, receipt: &Receipt) -> io::Result<()> {
         let Some(out) = &mut self.told else { return Ok(()) };
-        let mut told = json::write_receipt(out, receipt);
+        let mut told = json::write_receipt(out, receipt, self.matched);
         // Whoever reads along is not kept waiting.
         if told.is_ok() && self.deliveries.is_empty() {
             told = out.flush();
@@ -347,7 +361,6 @@ fn shape(args: &ProduceArgs) -> Result<Shape, Failure> {
         form: (!may_be_json).then_some(Form::Plain),
         topic: topic.unwrap_or_default().into(),
         partition: args.partition,
-        keyless_partition: None,
         key: args.key.clone().map(Bytes::from),
         key_delimiter,
         headers: args.header.iter().map(header).chain(args.schedule.headers()).collect(),

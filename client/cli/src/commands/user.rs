@@ -42,7 +42,7 @@ pub enum UserCommand {
     /// List the users that have a password
     #[command(visible_alias = "ls")]
     List(AdminArgs),
-    /// Delete users; their ACLs and quotas are kept
+    /// Delete users and their access keys; their ACLs and quotas are kept
     Delete(DeleteArgs),
 }
 

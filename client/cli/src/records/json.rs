@@ -50,13 +50,20 @@ struct Place<'a> {
     partition: i32,
     offset: Option<i64>,
     timestamp: i64,
+    /// Whether its schedule id was pending.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    matched: Option<bool>,
 }
 
 /// Prints where a record went, and a line end.
-pub(crate) fn write_receipt(out: &mut impl Write, receipt: &Receipt) -> io::Result<()> {
+pub(crate) fn write_receipt(
+    out: &mut impl Write,
+    receipt: &Receipt,
+    matched: Option<bool>,
+) -> io::Result<()> {
     let Receipt { topic, partition, offset, timestamp } = receipt;
     let (partition, offset, timestamp) = (*partition, *offset, *timestamp);
-    serde_json::to_writer(&mut *out, &Place { topic, partition, offset, timestamp })?;
+    serde_json::to_writer(&mut *out, &Place { topic, partition, offset, timestamp, matched })?;
     out.write_all(b"\n")
 }
 

@@ -15,14 +15,13 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+pub use filter::Filter;
+pub use json_text::indent;
+pub use registry::{DecodeError, Decoded, Registry};
 use synod_client_core::consumer::{ConsumerRecord, Start};
 use synod_client_core::producer::{ProducerRecord, Receipt};
 
 use crate::arguments::offset_argument;
-
-pub use filter::Filter;
-pub use json_text::indent;
-pub use registry::{DecodeError, Decoded, Registry};
 
 /// Parses a position as `consume --offset` takes it.
 ///
@@ -72,8 +71,14 @@ pub fn write_record(out: &mut Vec<u8>, record: &ConsumerRecord) {
 
 /// Appends a receipt as a line of `produce --json`.
 pub fn write_receipt(out: &mut Vec<u8>, receipt: &Receipt) {
+    write_matched_receipt(out, receipt, None);
+}
+
+/// As [`write_receipt`], with whether the record's schedule id was pending.
+#[doc(hidden)]
+pub fn write_matched_receipt(out: &mut Vec<u8>, receipt: &Receipt, matched: Option<bool>) {
     // Writing to memory cannot fail.
-    let _: io::Result<()> = json::write_receipt(out, receipt);
+    let _: io::Result<()> = json::write_receipt(out, receipt, matched);
 }
 
 /// Bytes of the keys, values and headers of these records.

@@ -23,8 +23,6 @@ pub(crate) struct Shape {
     pub(crate) form: Option<Form>,
     pub(crate) topic: Arc<str>,
     pub(crate) partition: Option<i32>,
-    /// For records with neither a partition nor a key.
-    pub(crate) keyless_partition: Option<i32>,
     pub(crate) key: Option<Bytes>,
     pub(crate) key_delimiter: Option<Vec<u8>>,
     pub(crate) headers: Vec<(String, Option<Bytes>)>,
@@ -54,15 +52,14 @@ impl Shape {
     }
 
     pub(crate) fn build(&self, given: Given) -> ProducerRecord {
-        let mut partition = match self.partition {
+        let partition = match self.partition {
             None => given.partition,
             // kcat's word for "any" is -1.
             Some(partition) => Some(partition).filter(|&partition| partition >= 0),
         };
         let mut record = ProducerRecord::new(self.topic.clone());
-        match given.key.or_else(|| self.key.clone()) {
-            Some(key) => record = record.key(key),
-            None => partition = partition.or(self.keyless_partition),
+        if let Some(key) = given.key.or_else(|| self.key.clone()) {
+            record = record.key(key);
         }
         if let Some(value) = given.value {
             record = record.value(value);

@@ -7,6 +7,8 @@ use synod_client_core::Error;
 use synod_client_core::admin::{Admin, ConfigChange, ConfigResource, NewTopic};
 use synod_client_core::cluster::{Isolation, OffsetSpec};
 use synod_wire::ErrorCode;
+use synod_wire::jobs::{UNLIMITED_DELIVERIES, delay_topic};
+use synod_wire::schedule::TARGET;
 
 use crate::access::admin_args::AdminArgs;
 use crate::arguments::complete;
@@ -15,7 +17,7 @@ use crate::commands::group;
 use crate::commands::group::args::DeleteArgs;
 use crate::commands::group::config::{self, Changes};
 use crate::terminal::each::{Outcome, for_each};
-use crate::terminal::output::{Failure, all_well, warn};
+use crate::terminal::output::{Failure, all_well, complain, warn};
 
 pub(super) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 const DEAD_LETTER_COPY: &str = "errors.deadletterqueue.copy.record.enable";
@@ -26,6 +28,7 @@ pub(super) const OFFSET_RESET: &str = "share.auto.offset.reset";
 #[derive(Debug, Args)]
 #[command(after_help = "\
 The queue starts at the earliest record, and copies dead letters to dlq.GROUP.
+Delayed jobs wait in TOPIC.delayed.
 Topics that exist are used as they are, so the command can be repeated.
 
 Example:
@@ -65,10 +68,10 @@ struct Configs {
     /// Deliver records with the same key one at a time and in order, or in any order
     #[arg(long, value_parser = ["key", "none"])]
     ordering: Option<String>,
-    /// Give up on a record after this many deliveries
-    #[arg(long, value_name = "N")]
+    /// Give up on a record after this many deliveries, or never with "unlimited"
+    #[arg(long, value_name = "N", value_parser = parse_deliveries)]
     max_deliveries: Option<u16>,
-    /// Deliver a record again if its worker does not respond for this long, such as 30s
+    /// Deliver a record again if its worker does not respond for this long, up to 12h
     #[arg(long, value_name = "DURATION", value_parser = parse_ms)]
     lock_duration: Option<String>,
     /// Wait this long before the first retry, and twice as long before each further one
@@ -77,7 +80,7 @@ struct Configs {
     /// Wait at most this long before a retry
     #[arg(long, value_name = "DURATION", value_parser = parse_ms)]
     max_backoff: Option<String>,
-    /// Copy dead letters to this topic, which is created if necessary; it must start with dlq.
+    /// Copy dead letters to this topic, which is created if necessary
     #[arg(long, value_name = "TOPIC")]
     dead_letter_topic: Option<String>,
     /// Skip dead letters instead of copying them to a topic
@@ -91,6 +94,11 @@ struct Configs {
 fn parse_ms(text: &str) -> Result<String, String> {
     let ms = plain_setting_value("ms", text).ok().filter(|ms| ms.parse::<u32>().is_ok());
     ms.ok_or_else(|| "expected a duration such as 500ms, 30s or 5m".into())
+}
+
+fn parse_deliveries(text: &str) -> Result<u16, &'static str> {
+    let count = if text == "unlimited" { Ok(UNLIMITED_DELIVERIES) } else { text.parse() };
+    count.or(Err("expected a number up to 32766, or unlimited"))
 }
 
 impl Configs {
@@ -120,6 +128,8 @@ pub(super) async fn create(args: CreateArgs) -> Result<(), Failure> {
     }
     let (own, mut changes) = (own_configs(&admin, group).await?, args.configs.changes());
     let mut defaults = vec![(OFFSET_RESET, "earliest".into())];
+    let is_synod = admin.has_job_commands().await?;
+    defaults.extend(is_synod.then(|| ("share.acquire.mode", "record_limit".into())));
     if !own.contains_key(DEAD_LETTER_TOPIC) && !changes.contains_key(DEAD_LETTER_TOPIC) {
         defaults.push((DEAD_LETTER_TOPIC, format!("dlq.{group}")));
         defaults.push((DEAD_LETTER_COPY, "true".into()));
@@ -127,9 +137,14 @@ pub(super) async fn create(args: CreateArgs) -> Result<(), Failure> {
     for (name, value) in defaults.into_iter().filter(|(name, _)| !own.contains_key(*name)) {
         changes.entry(name.into()).or_insert(Some(value));
     }
-    apply(&admin, group, &changes).await?;
+    apply(&admin, group, &topics, &changes).await?;
     for name in &topics {
         create_topic(&admin, NewTopic::new(name).partitions(args.partitions.unwrap_or(-1))).await?;
+        // With one partition, every client's cancellation finds its record.
+        let delays = NewTopic::new(delay_topic(name)).partitions(1).config(TARGET, name);
+        if is_synod && let Err(error) = create_topic(&admin, delays).await {
+            complain(&format!("warning: `synod produce {name} --delay` will not work: {error}"));
+        }
     }
     let reset = changes.get(OFFSET_RESET).map_or(own.get(OFFSET_RESET), Option::as_ref);
     match reset.map(String::as_str) {
@@ -146,7 +161,20 @@ pub(super) async fn alter(args: AlterArgs) -> Result<(), Failure> {
     if changes.is_empty() {
         return Err(Failure::usage("nothing to change: see synod queue alter --help"));
     }
-    apply(&args.admin.admin().await?, &args.group, &changes).await?;
+    let (admin, group) = (args.admin.admin().await?, &args.group);
+    if admin
+        .share_group(group)
+        .await
+        .is_err_and(|it| it.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND))
+    {
+        complain(&format!(
+            "warning: queue {group} does not exist, so these configs are for a new group; \
+             `synod queue list` shows the queues"
+        ));
+    }
+    let partitions = admin.share_group_offsets(group).await.unwrap_or_default().into_keys();
+    apply(&admin, group, &Vec::from_iter(partitions.map(|it| it.topic.to_string())), &changes)
+        .await?;
     config::show_changes(&args.admin, changes)
 }
 
@@ -175,10 +203,18 @@ pub(super) async fn own_configs(
 }
 
 /// Changes the configs, after preparing the dead-letter topic that they name.
-async fn apply(admin: &Admin, group: &str, changes: &Changes) -> Result<(), Failure> {
+async fn apply(
+    admin: &Admin,
+    group: &str,
+    topics: &[String],
+    changes: &Changes,
+) -> Result<(), Failure> {
     if let Some(name) =
         changes.get(DEAD_LETTER_TOPIC).cloned().flatten().filter(|it| !it.is_empty())
     {
+        if topics.contains(&name) {
+            return Err(Failure::usage(format!("{name} cannot be its own dead-letter topic")));
+        }
         config::alter(admin, group, changes, true).await?;
         if !create_topic(admin, NewTopic::new(&name).config(DEAD_LETTER_ENABLE, "true")).await? {
             let enable = ConfigChange::Set(DEAD_LETTER_ENABLE.into(), "true".into());

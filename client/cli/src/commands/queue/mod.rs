@@ -3,9 +3,15 @@
 mod configure;
 mod describe;
 mod job;
+mod letter;
+pub(crate) mod pending;
+mod processes;
+mod purge;
 mod redrive;
+mod report;
 mod reset;
 mod work;
+mod work_group;
 
 use std::process::ExitCode;
 
@@ -35,6 +41,12 @@ pub enum QueueCommand {
     Reset(ResetArgs),
     /// Move a queue's dead letters back to their topic
     Redrive(redrive::RedriveArgs),
+    /// Move single dead letters back to their topic
+    Retry(redrive::LettersArgs),
+    /// Discard single dead letters
+    Discard(redrive::LettersArgs),
+    /// Drop all jobs of a queue, also while its workers are running
+    Purge(purge::PurgeArgs),
     /// Delete queues without members and their group configs, but not their topics
     Delete(DeleteArgs),
 }
@@ -55,6 +67,9 @@ pub(crate) async fn run(command: QueueCommand) -> Result<(), Failure> {
         QueueCommand::Describe(args) => describe::describe(args).await,
         QueueCommand::Reset(args) => reset::run(args).await,
         QueueCommand::Redrive(args) => redrive::run(args).await,
+        QueueCommand::Retry(args) => redrive::run_single(args, false).await,
+        QueueCommand::Discard(args) => redrive::run_single(args, true).await,
+        QueueCommand::Purge(args) => purge::run(args).await,
         QueueCommand::Delete(args) => configure::delete(args).await,
     }
 }
