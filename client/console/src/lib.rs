@@ -3,6 +3,8 @@
 //! Both reach the cluster only as a Kafka client with the user's credentials, so ACLs, quotas and
 //! the audit log apply to them as to any other client. An HTTP server passes requests to
 //! [`Console::respond`]. They are handled on a thread that starts with the first of them.
+//!
+//! Only the routes for jobs call the broker directly. It checks the same user's ACLs and quotas.
 
 mod action;
 mod api;

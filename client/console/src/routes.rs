@@ -62,6 +62,9 @@ const ROUTES: &[Route] = &[
     route!("POST", "/console/queue-delete", pages::queues::delete),
     route!("GET", "/console/dead-letters", pages::dead_letters::list),
     route!("POST", "/console/queue-redrive", pages::dead_letters::redrive),
+    route!("POST", "/console/dead-letter-retry", pages::dead_letters::retry),
+    route!("POST", "/console/dead-letter-discard", pages::dead_letters::discard),
+    route!("POST", "/console/queue-purge", pages::queues::purge),
     route!("GET", "/console/schedules", pages::schedules::list),
     route!("GET", "/console/schedule", pages::schedules::show),
     route!("POST", "/console/schedule-create", pages::schedules::create),
@@ -97,6 +100,12 @@ const ROUTES: &[Route] = &[
     route!("POST", "/console/quota-delete", pages::quotas::delete),
     route!("GET", "/console/api", pages::api::show),
     // API
+    route!("POST", "/api/v1/queues/{queue}/send", api::jobs::send),
+    route!("POST", "/api/v1/queues/{queue}/receive", api::jobs::receive),
+    route!("POST", "/api/v1/queues/{queue}/acknowledge", api::jobs::acknowledge),
+    route!("POST", "/api/v1/queues/{queue}/release", api::jobs::release),
+    route!("POST", "/api/v1/queues/{queue}/reject", api::jobs::reject),
+    route!("POST", "/api/v1/queues/{queue}/extend", api::jobs::extend),
     route!("GET", "/api/v1/openapi.json", api::openapi::serve),
     route!("*", "/api/v1/*", api::admin::handle),
 ];

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use synod_client::ClientConfig;
 use synod_client::security::Mechanism;
+use synod_client::wire::jobs::JobsOf;
 
 use crate::response::Problem;
 
@@ -24,6 +25,17 @@ pub struct Settings {
     pub registry_url: Option<String>,
     /// Ends the sessions and streams of a user whose password has changed.
     pub password_versions: PasswordVersions,
+    pub(crate) jobs: Option<Gateway>,
+}
+
+/// The broker's own way to its queues. On a Kafka connection, a long poll would block all others.
+#[derive(Clone)]
+pub(crate) struct Gateway(pub(crate) JobsOf);
+
+impl fmt::Debug for Gateway {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Gateway")
+    }
 }
 
 /// Maps a user's name to a number that changes when the password is set or the user is deleted.
@@ -57,7 +69,14 @@ impl Settings {
             hosts: Vec::new(),
             registry_url: None,
             password_versions: PasswordVersions::new(|_| 0),
+            jobs: None,
         }
+    }
+
+    /// Enables the routes that send, receive and acknowledge jobs.
+    #[doc(hidden)]
+    pub fn with_jobs(self, jobs: JobsOf) -> Self {
+        Self { jobs: Some(Gateway(jobs)), ..self }
     }
 
     pub(crate) fn needs_login(&self) -> bool {

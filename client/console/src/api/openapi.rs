@@ -11,6 +11,7 @@ use serde_json::{Map, Value, json};
 use synod_client::cli::Parameter;
 
 use super::endpoints::{ENDPOINTS, Endpoint, field_name};
+use super::jobs;
 use crate::request::Request;
 use crate::response::{Problem, Response};
 
@@ -31,6 +32,9 @@ fn document() -> Value {
     for endpoint in ENDPOINTS {
         paths[endpoint.path][endpoint.method.to_lowercase()] = operation(endpoint);
     }
+    for route in &jobs::ROUTES {
+        paths[format!("/queues/{{queue}}/{}", route.name)]["post"] = job_operation(route);
+    }
     for (name, fields) in parse(include_str!("schemas.json")).as_object().into_iter().flatten() {
         schemas[name] = object(fields);
     }
@@ -49,6 +53,32 @@ fn document() -> Value {
             "schemas": schemas,
             "responses": {"Error": {"description": "The request failed.", "content": content("Error")}},
             "securitySchemes": {"basic": {"type": "http", "scheme": "basic"}},
+        },
+    })
+}
+
+fn job_operation(route: &jobs::Route) -> Value {
+    let queue =
+        json!({"name": "queue", "in": "path", "required": true, "schema": schema("string")});
+    let in_query = route.parameters.iter().map(|[name, kind, description]| {
+        json!({"name": name, "in": "query", "description": description, "schema": schema(kind)})
+    });
+    let (description, body) = match route.name {
+        "send" => ("Responds when the job is durable.", json!({"application/octet-stream": {}})),
+        _ => {
+            ("The parameters can also be the fields of a JSON object in the body.", content("any"))
+        }
+    };
+    json!({
+        "operationId": format!("job_{}", route.name),
+        "tags": ["jobs"],
+        "summary": route.summary,
+        "description": description,
+        "parameters": Vec::from_iter([queue].into_iter().chain(in_query)),
+        "requestBody": {"content": body},
+        "responses": {
+            "200": {"description": "The change is durable.", "content": content(route.response)},
+            "default": {"$ref": "#/components/responses/Error"},
         },
     })
 }

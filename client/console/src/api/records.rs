@@ -1,7 +1,7 @@
 //! `/api/v1/topics/{topic}/records`
 
 use futures_util::stream::{self, StreamExt};
-use synod_client::cli::records::{Filter, write_receipt, write_record};
+use synod_client::cli::records::{Filter, write_matched_receipt, write_record};
 
 use crate::records::{self, Limits, Query, Reader};
 use crate::request::Request;
@@ -27,8 +27,8 @@ pub(crate) async fn produce(request: Request) -> Result<Response, Problem> {
     let (topic, partition) =
         (request.params().required("topic")?, request.query().number("partition")?);
     let mut lines = Vec::new();
-    for receipt in records::produce(&request, topic, partition, request.body()).await? {
-        write_receipt(&mut lines, &receipt);
+    for (receipt, matched) in records::produce(&request, topic, partition, request.body()).await? {
+        write_matched_receipt(&mut lines, &receipt, matched);
     }
     Ok(Response::bytes(JSON_LINES, lines))
 }

@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 
 use maud::html;
-use synod_client::cli::CommandLine;
 use synod_client::cli::reports::RedriveCounts;
+use synod_client::cli::{CommandLine, PendingLetters};
 use synod_client::consumer::ConsumerRecord;
 
 use super::newest::{self, excerpt, header, record_link, text_header};
@@ -20,17 +20,21 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let configs = request.admin().await?.group_configs(id).await?;
     let topic = configs.into_iter().find(|it| it.name == DEAD_LETTER_TOPIC).and_then(|it| it.value);
     let Some(topic) = topic.filter(|topic| !topic.is_empty()) else {
-        let alter = CommandLine::new("queue alter").arg(id).option("dead-letter-topic", "dlq.NAME");
+        let alter = CommandLine::new("queue alter").arg(id).option("dead-letter-topic", "TOPIC");
         let advice = html! {
             p { "Records that fail for the last time are counted and skipped. To keep them:" }
             (ui::command(&alter.to_string()))
         };
         return Ok(queues::page(id, true, ui::empty("No dead-letter topic", advice)).into());
     };
+    // A user who may not see the progress of redrives sees all dead letters.
+    let pending =
+        PendingLetters::load(&request.admin().await?, id, &topic).await.unwrap_or_default();
     let mut rows = Vec::new();
     let is_all = newest::read(&request, &topic, &mut |letter| {
-        if text_header(letter, "__dlq.errors.group") == Some(id) {
-            rows.push((Reverse((letter.timestamp, letter.offset)), row(letter)));
+        let is_pending = pending.get(&letter.partition).is_none_or(|it| it.contains(letter.offset));
+        if is_pending && text_header(letter, "__dlq.errors.group") == Some(id) {
+            rows.push((Reverse((letter.timestamp, letter.offset)), row(&request, id, letter)));
         }
     })
     .await?;
@@ -42,8 +46,9 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     };
     let advice =
         "A record appears here when a worker rejects it, or when it reaches the delivery limit.";
-    let table = Table::new(&request, &["Time", "Key", "Value", "Reason", "#Deliveries", "Origin"])
-        .empty(ui::empty("No dead letters", html! { p { (advice) } }));
+    let table =
+        Table::new(&request, &["Time", "Key", "Value", "Reason", "#Deliveries", "Origin", ""])
+            .empty(ui::empty("No dead letters", html! { p { (advice) } }));
     let body = html! {
         @if !is_all { (ui::notice(Tone::Neutral, html! { "Only the newest dead letters are listed." })) }
         (table.rows(rows.into_iter().map(|row| row.1).collect()))
@@ -52,7 +57,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     Ok(queues::page(id, true, body).tools(tools).into())
 }
 
-fn row(letter: &ConsumerRecord) -> Vec<Cell> {
+fn row(request: &Request, id: &str, letter: &ConsumerRecord) -> Vec<Cell> {
     let field = |name| text_header(letter, &format!("__dlq.errors.{name}"));
     let origin = || {
         // Any producer can write these headers, so only the length of a topic name is taken.
@@ -63,13 +68,22 @@ fn row(letter: &ConsumerRecord) -> Vec<Cell> {
         Some(Cell::link(label, record_link(topic, partition, offset)))
     };
     let own = record_link(&letter.topic, letter.partition, letter.offset);
+    let position = format!("{}:{}", letter.partition, letter.offset);
+    let to = |action| link(action, &[("id", id), ("letter", &position)]);
+    let actions = html! {
+        div .actions {
+            (ui::button(request, to("dead-letter-retry"), "Retry", Tone::Neutral))
+            (ui::button(request, to("dead-letter-discard"), "Discard", Tone::Bad))
+        }
+    };
     vec![
         Cell::link(format::time(letter.timestamp), own),
         excerpt(letter.key.as_ref()),
         excerpt(letter.value.as_ref()),
-        excerpt(header(letter, "__dlq.errors.message")),
+        excerpt(header(letter, "__dlq.errors.reason").or(header(letter, "__dlq.errors.message"))),
         Cell::number(field("delivery.count").and_then(|count| count.parse::<i64>().ok())),
         origin().unwrap_or_else(|| Cell::text("")),
+        Cell::markup(actions),
     ]
 }
 
@@ -87,5 +101,20 @@ pub(crate) async fn redrive(request: Request) -> Result<Response, Problem> {
             ("Skipped, because the original is gone", count(signed(counted.skipped))),
         ]));
     }
+    action.run(&request, link("dead-letters", &[("id", id)])).await
+}
+
+pub(crate) async fn retry(request: Request) -> Result<Response, Problem> {
+    let (id, letter) = (request.params().required("id")?, request.params().required("letter")?);
+    let action =
+        Action::new("Retry dead letter", CommandLine::new("queue retry").arg(id).arg(letter));
+    action.run(&request, link("dead-letters", &[("id", id)])).await
+}
+
+pub(crate) async fn discard(request: Request) -> Result<Response, Problem> {
+    let (id, letter) = (request.params().required("id")?, request.params().required("letter")?);
+    let action =
+        Action::new("Discard dead letter", CommandLine::new("queue discard").arg(id).arg(letter))
+            .destructive("The job is not retried, and a redrive leaves it out.");
     action.run(&request, link("dead-letters", &[("id", id)])).await
 }

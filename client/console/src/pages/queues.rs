@@ -79,7 +79,8 @@ fn config_fields(blank: &str) -> Markup {
         (Field::new("ordering", "Ordering").select(&orderings))
         (Field::new("max-deliveries", "Deliveries before a record is dead")
             .placeholder(blank)
-            .number())
+            .hint("A number, or unlimited")
+            .text())
         (Field::new("lock-duration", "Lock duration").placeholder(blank).hint("Such as 30s").text())
         (Field::new("backoff", "Backoff before the first retry").placeholder(blank).text())
     }
@@ -129,6 +130,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     let tools = html! {
         (ui::dialog(&request, "Configure", alter))
         (reset::dialog(&request, to("queue-reset")))
+        (ui::button(&request, to("queue-purge"), "Purge", Tone::Bad))
         (ui::button(&request, to("queue-delete"), "Delete", Tone::Bad))
     };
     Ok(page(id, false, body).tools(tools).live(2).into())
@@ -199,4 +201,11 @@ pub(crate) async fn delete(request: Request) -> Result<Response, Problem> {
     let action = Action::new("Delete queue", line)
         .destructive("The queue's progress and configs are deleted. Its topics are kept.");
     action.run(&request, link("queues", &[])).await
+}
+
+pub(crate) async fn purge(request: Request) -> Result<Response, Problem> {
+    let id = request.params().required("id")?;
+    let action = Action::new("Purge queue", CommandLine::new("queue purge").arg(id))
+        .destructive("All waiting, running and delayed jobs are dropped. Dead letters are kept.");
+    action.run(&request, link("queue", &[("id", id)])).await
 }

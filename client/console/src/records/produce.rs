@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use synod_client::cli::records::parse_lines;
 use synod_client::producer::{Producer, ProducerConfig, ProducerRecord, Receipt};
 use synod_client::{Cluster, Error};
@@ -15,6 +16,9 @@ use crate::response::Problem;
 /// Most lines of one request.
 const MAX_LINES: usize = 100_000;
 
+/// Schedule ids that are looked up at once.
+const LOOKUPS: usize = 64;
+
 /// Longest wait for a topic to be found or created.
 const TOPIC_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -23,16 +27,17 @@ pub(crate) fn producer_config() -> ProducerConfig {
     ProducerConfig::default().max_request_size(17 << 20).delivery_timeout(Duration::from_secs(15))
 }
 
-/// Returns when all records are durable. Nothing is written if a line is malformed.
+/// Returns when all records are durable. Nothing is written if a line is malformed. With each
+/// receipt comes whether the record's schedule id was pending.
 pub(crate) async fn produce(
     request: &Request,
     topic: &str,
     partition: Option<i32>,
     lines: &Bytes,
-) -> Result<Vec<Receipt>, Problem> {
+) -> Result<Vec<(Receipt, Option<bool>)>, Problem> {
     request.settings().check_writable()?;
     let records = parse_lines(topic.into(), partition, lines, MAX_LINES);
-    let records =
+    let mut records =
         records.map_err(|reason| Problem::bad_request(reason + "; nothing was written"))?;
     if records.is_empty() {
         return Err(Problem::bad_request("there are no records in the request"));
@@ -40,9 +45,13 @@ pub(crate) async fn produce(
     let cluster = request.cluster().await?;
     let producer = request.client()?.producer(cluster.clone())?;
     find_or_create(&cluster, topic).await?;
+    let routed = stream::iter(&mut records).map(|(_, record)| producer.route_scheduled(record));
+    let matches: Vec<_> = routed.buffered(LOOKUPS).try_collect().await?;
     let total = records.len();
     let (receipts, failure) = write(&producer, records).await;
-    let Some((line, error)) = failure else { return Ok(receipts) };
+    let Some((line, error)) = failure else {
+        return Ok(receipts.into_iter().zip(matches).collect());
+    };
     // Some errors close a producer.
     request.client()?.discard_producer();
     let mut problem = Problem::from(error);

@@ -121,7 +121,7 @@ async fn write(
     let receipts = records::produce(request, topic, None, &line.into()).await?;
     let command = format!("{source} | {}", CommandLine::new("produce").arg(topic).flag("json"));
     let notice = html! {
-        @for receipt in &receipts {
+        @for (receipt, _) in &receipts {
             @let (partition, offset) = (receipt.partition, receipt.offset.unwrap_or_default());
             @let link = record_link("record", topic, partition, offset);
             p {
