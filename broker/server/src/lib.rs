@@ -13,6 +13,7 @@ mod context;
 mod fetch_sessions;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzz;
+pub mod gateway;
 mod handles;
 mod health;
 pub mod http;

@@ -8,7 +8,6 @@ mod error;
 mod hand_over;
 mod isolation;
 mod isr_report;
-mod kv_port;
 mod lags;
 mod limits;
 mod listeners;
@@ -17,6 +16,7 @@ mod new_users;
 mod observe;
 mod observe_groups;
 mod open;
+mod port_thread;
 mod recovery;
 mod removed;
 mod repair;
@@ -33,14 +33,14 @@ use std::sync::Arc;
 
 use entry::Entry;
 pub use error::ServeError;
-use futures_util::future::{BoxFuture, Fuse, FutureExt, OptionFuture, join_all};
-use kv_port::KvPort;
+use futures_util::future::{BoxFuture, Fuse, FutureExt, join_all};
 use lags::{LagMonitor, Lags};
 use listeners::{Bound, endpoints};
 pub use mirrors::MirrorHost;
 use new_users::NewUsers;
 use observe::Observer;
 use open::{discard_wals, open_metadata, open_storage};
+use port_thread::PortThread;
 pub use recovery::Recovery;
 pub use repair::{Repair, RepairPlan};
 use shard::{ControlParts, ControlQueues, EventLoopParts, ShardThread};
@@ -63,10 +63,12 @@ use tokio::sync::{mpsc, watch};
 
 use crate::broker::{Broker, BrokerParts};
 use crate::clients::{ConnectionSlots, accept_loop};
+use crate::gateway::{Gateway, Service};
 use crate::handles::controller::ControllerHandle;
 use crate::handles::image::ImagePublisher;
 use crate::handles::shard::ShardHandle;
 use crate::http::{Health, HttpServer, MakeConsole, Readiness};
+use crate::kv;
 use crate::limits::{
     BLOCKING_THREADS, CONTROLLER_INBOX, SHARD_INBOX, START_TIMEOUT, STOP_TIMEOUT, WAITING_WARNING,
 };
@@ -83,6 +85,8 @@ pub struct Program {
     pub hangup: Hangup,
     /// Creates the web console. Called when the broker is ready.
     pub console: MakeConsole,
+    /// Returns the SQS API. Called if `sqs_listen` is set.
+    pub sqs: fn(&Config) -> Service,
     /// Installs a source and an operator in the mirror hub. Called at startup.
     pub mirrors: fn(MirrorHost),
 }
@@ -115,12 +119,13 @@ async fn serve(config: Config, program: Program) -> Result<(), ServeError> {
     };
     let new_users = NewUsers::read(&entry.config.data_dir).map_err(ServeError::Security)?;
     let (kafka, waits) = (entry.listeners.kafka.clone(), entry.waits());
-    let kv = entry.listeners.kv.clone();
+    let (kv, sqs) = (entry.listeners.kv.clone(), entry.listeners.sqs.clone());
     let joined = tokio::select! {
         joined = entry.join_cluster() => joined,
-        () = turn_away(waits, kafka.iter().chain(&kv)) => return Ok(()),
+        () = turn_away(waits, kafka.iter().chain(&kv).chain(&sqs)) => return Ok(()),
         () = stop.received() => return Ok(()),
     };
+    drop((kv, sqs));
     let (peers, starts) = (entry.peers.clone(), entry.claimed.starts().clone());
     let (path, config) = (entry.claimed.path().to_owned(), entry.config.clone());
     let served = tokio::select! {
@@ -150,8 +155,8 @@ async fn take_part(
     program: Program,
 ) -> Result<(), ServeError> {
     let kafka = entry.listeners.kafka.clone();
-    let kv = entry.listeners.kv.clone();
-    let mut turning_away = Box::pin(turn_away(entry.waits(), kafka.iter().chain(&kv)));
+    let (kv, sqs) = (entry.listeners.kv.clone(), entry.listeners.sqs.clone());
+    let mut turning_away = Box::pin(turn_away(entry.waits(), kafka.iter().chain(&kv).chain(&sqs)));
     timekeeping::resume(&entry.config.data_dir);
     let server = Server::start(entry)?;
     watchdog::start(&server.broker);
@@ -173,21 +178,34 @@ async fn take_part(
     }
     drop(turning_away);
     let slots = server.accept(&kafka)?;
-    let kv_address = kv.as_ref().map(|bound| bound.address);
-    let kv = OptionFuture::from(kv.map(|it| KvPort::start(it, server.broker.clone(), slots)));
-    let kv = kv.await.transpose().map_err(ServeError::Thread)?;
+    let gateway = Gateway::new(server.broker.clone(), kafka[0].listener.clone());
+    let (mut ports, mut named) = (Vec::new(), String::new());
+    if let Some(bound) = kv {
+        let (broker, listener, slots) =
+            (server.broker.clone(), bound.listener.clone(), slots.clone());
+        let serve =
+            async |socket, stop| kv::Port::new(broker, listener, stop).serve(socket, slots).await;
+        named += &format!(" kv={}", bound.address);
+        ports.push(PortThread::start("kv", bound, serve).await.map_err(ServeError::Thread)?);
+    }
+    if let Some(bound) = sqs {
+        let port = gateway.port(bound.listener.clone(), (program.sqs)(server.broker.config()));
+        let serve = async |socket, stop| port.serve(socket, slots, stop).await;
+        named += &format!(" sqs={}", bound.address);
+        ports.push(PortThread::start("sqs", bound, serve).await.map_err(ServeError::Thread)?);
+    }
     let addresses: Vec<_> = kafka.iter().map(|bound| bound.address).collect();
     let images = server.broker.image_reader().clone();
     let image = Box::new(move || images.image());
-    server.http.mount((program.console)(server.broker.config(), &addresses, image));
+    server.http.mount((program.console)(server.broker.config(), &addresses, image, gateway.jobs()));
     spawn(timeline::record(server.broker.clone()));
     server.health.set_probe(server.broker.clone());
     server.health.set(Readiness::Ready);
     spawn(isolation::redirect_clients(server.broker.clone()));
     spawn(report::report(server.broker.clone()));
-    server.say_ready(&kafka, kv_address);
+    server.say_ready(&kafka, &named);
     stop.received().await;
-    OptionFuture::from(kv.map(KvPort::stop)).await;
+    tokio::join!(gateway.stop(), join_all(ports.into_iter().map(PortThread::stop)));
     server.stop().await;
     Ok(())
 }
@@ -398,7 +416,7 @@ impl Server {
         Ok(slots)
     }
 
-    fn say_ready(&self, kafka: &[Bound], kv: Option<SocketAddr>) {
+    fn say_ready(&self, kafka: &[Bound], other_ports: &str) {
         use std::io::Write;
         let data_dir = &*self.broker.config().data_dir;
         let named = kafka.iter().map(|it| format!("{}://{}", it.listener.config.name, it.address));
@@ -406,9 +424,8 @@ impl Server {
             true => String::new(),
             false => format!(" listeners={}", named.collect::<Vec<_>>().join(",")),
         };
-        let kv = kv.map_or_else(String::new, |address| format!(" kv={address}"));
         let line = format!(
-            "synod ready node={} kafka={} peer={} http={}{named}{kv} data={}\n",
+            "synod ready node={} kafka={} peer={} http={}{named}{other_ports} data={}\n",
             self.broker.id(),
             self.broker.kafka_address(),
             self.peer_address,

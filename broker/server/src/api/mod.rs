@@ -11,6 +11,7 @@ pub(crate) mod groups;
 mod listing;
 mod named;
 mod once;
+pub(crate) mod queues;
 #[cfg(test)]
 mod reading_tests;
 pub(crate) mod records;
@@ -174,6 +175,13 @@ pub(crate) async fn start(context: &Context, frame: InboundFrame) -> Result<Pend
     Ok(pending
         .inspect(move |_| context.broker().metrics().request(key, started.elapsed()))
         .boxed_local())
+}
+
+/// Handles an administrative request that a part of this process makes for a client.
+pub(crate) async fn handle_local(context: &Context, body: Bytes) -> Result<Answer, ApiError> {
+    let (header, reader) = read_header(body)?;
+    let context = context.of_request(&header, rights(header.key()));
+    dispatch(Call { context, header }, reader)?.await
 }
 
 pub(crate) fn read_header(body: Bytes) -> Result<(RequestHeader, Reader), ApiError> {

@@ -13,6 +13,7 @@ use hyper::Request;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use rustix::process::{Resource, getrlimit};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
@@ -29,6 +30,9 @@ const CONNECTIONS: usize = 32;
 
 /// Connections of the console and the API at once. One more takes the place of an older one.
 const CONSOLE_CONNECTIONS: usize = 128;
+
+/// Connections of queue workers at once. They keep theirs open, and hold little memory.
+const WORKER_CONNECTIONS: usize = 5000;
 
 /// How long a request's head may take, the wait for it on an open connection included.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
@@ -63,6 +67,7 @@ pub(super) struct Services {
 struct Places {
     first: UnauthenticatedConnections,
     console: UnauthenticatedConnections,
+    workers: UnauthenticatedConnections,
 }
 
 /// Serves until `stopped` becomes true or its sender is gone.
@@ -82,9 +87,13 @@ pub(super) async fn serve(
             return;
         }
     };
+    // The logs need most of the descriptors.
+    let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let worker_limit = WORKER_CONNECTIONS.min((descriptors / 8) as usize);
     let places = Arc::new(Places {
         first: UnauthenticatedConnections::new(CONNECTIONS, 2 * CONNECTION_AGE),
         console: UnauthenticatedConnections::new(CONSOLE_CONNECTIONS, Duration::MAX),
+        workers: UnauthenticatedConnections::new(worker_limit, Duration::MAX),
     });
     let mut connections = JoinSet::new();
     loop {
@@ -111,7 +120,14 @@ pub(super) async fn serve(
                         _ = places.first.meet(peer, served.as_mut()) => return,
                         () = usage.began.notified() => {}
                     }
-                    let _ = places.console.meet(peer, served).await;
+                    loop {
+                        let is_worker = usage.is_worker.load(Relaxed);
+                        let places = if is_worker { &places.workers } else { &places.console };
+                        tokio::select! {
+                            _ = places.meet(peer, served.as_mut()) => return,
+                            () = usage.began.notified() => {}
+                        }
+                    }
                 });
                 // It takes its place before the next one takes a descriptor.
                 tokio::task::yield_now().await;
@@ -137,6 +153,8 @@ struct Usage {
     began: Notify,
     /// Whether the latest request is for the console.
     is_console: AtomicBool,
+    /// Whether it is for the jobs of a queue.
+    is_worker: AtomicBool,
 }
 
 async fn serve_connection(
@@ -153,6 +171,7 @@ async fn serve_connection(
             return Either::Left(router.respond(request.into_parts().0).map(Ok::<_, Infallible>));
         }
         if console.is_on() {
+            usage.is_worker.store(ConsoleSlot::is_of_worker(request.uri().path()), Relaxed);
             usage.began.notify_one();
         }
         Either::Right(console.respond(request, peer).map(Ok))

@@ -12,6 +12,7 @@ use hyper::body::Incoming;
 use hyper::{Request, StatusCode, header};
 use synod_node::config::Config;
 use synod_node::metadata::MetadataImage;
+use synod_wire::jobs::JobsOf;
 
 use super::routes::{Response, response};
 use super::{Health, Readiness};
@@ -27,7 +28,7 @@ pub type Console =
 pub type CurrentImage = Box<dyn Fn() -> Arc<MetadataImage> + Send + Sync>;
 
 /// Makes the console of a broker whose Kafka listeners have these addresses, or says why it is off.
-pub type MakeConsole = fn(&Config, &[SocketAddr], CurrentImage) -> Result<Console, String>;
+pub type MakeConsole = fn(&Config, &[SocketAddr], CurrentImage, JobsOf) -> Result<Console, String>;
 
 /// The console, once the broker is ready.
 pub(super) struct ConsoleSlot {
@@ -52,6 +53,14 @@ impl ConsoleSlot {
         let is_below =
             |top| path.strip_prefix(top).is_some_and(|it| it.is_empty() || it.starts_with('/'));
         is_below("/console") || is_below("/api/v1")
+    }
+
+    pub(super) fn is_of_worker(path: &str) -> bool {
+        let action = path.strip_prefix("/api/v1/queues/").and_then(|it| it.split_once('/'));
+        matches!(
+            action,
+            Some((_, "send" | "receive" | "acknowledge" | "release" | "reject" | "extend"))
+        )
     }
 
     pub(super) async fn respond(&self, request: Request<Incoming>, peer: IpAddr) -> Response {

@@ -21,13 +21,15 @@ pub struct QueueSnapshot {
     pub archiving: u64,
     /// All dead letters so far.
     pub dead: u64,
+    /// Records that were deleted, or became too old, before they were finished.
+    pub expired: u64,
     /// Partitions that cannot write their dead letters.
     pub blocked: u64,
 }
 
 type Family = (&'static str, Kind, &'static str, fn(&QueueSnapshot) -> f64);
 
-pub(super) const FAMILIES: [Family; 7] = [
+pub(super) const FAMILIES: [Family; 8] = [
     ("synod_queue_lag", Kind::Gauge, "Records that a share group has not finished.", |it| {
         it.lag as f64
     }),
@@ -54,6 +56,12 @@ pub(super) const FAMILIES: [Family; 7] = [
         Kind::Counter,
         "Records that were rejected or reached the delivery limit.",
         |it| it.dead as f64,
+    ),
+    (
+        "synod_queue_expired_total",
+        Kind::Counter,
+        "Records that were deleted, or became too old, before a share group finished them.",
+        |it| it.expired as f64,
     ),
     (
         "synod_queue_blocked_partitions",

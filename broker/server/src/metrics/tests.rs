@@ -1,7 +1,9 @@
-use super::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+
 use synod_node::metadata::{TopicId, TopicImage};
+
+use super::*;
 
 /// A small reader of the text format that is stricter than Prometheus: it checks that names and
 /// labels are well formed, each family is declared once and stands together, no series repeats,
@@ -173,6 +175,7 @@ fn groups() -> GroupsSnapshot {
                     retrying: 3,
                     archiving: 2,
                     dead: 7,
+                    expired: 9,
                     blocked: 1,
                 }],
             },

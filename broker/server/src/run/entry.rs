@@ -69,9 +69,14 @@ impl Entry {
         let http = start_http(&config, &metrics, &health, security.http).await?;
         let others = other_brokers(&config, used.as_ref())?;
         let peer = PeerAddresses::choose(&config, &others, &health).await;
-        let listeners =
-            Listeners::bind(&config, security.listeners, security.kv, &peer.listen, &health)
-                .await?;
+        let listeners = Listeners::bind(
+            &config,
+            security.listeners,
+            [security.kv, security.sqs],
+            &peer.listen,
+            &health,
+        )
+        .await?;
         let claimed = used.map_or_else(claim, Ok)?;
         check_membership(&claimed, &config)?;
         let incarnation =

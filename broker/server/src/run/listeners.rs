@@ -5,6 +5,8 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
 use futures_util::future::OptionFuture;
+use synod_node::config::{Config, HostPort, ListenerConfig};
+use synod_node::metadata::record::{Endpoint, Listener};
 
 use super::ServeError;
 use super::addresses::local_address;
@@ -12,8 +14,6 @@ use crate::http::{Health, HttpServer};
 use crate::metrics::Metrics;
 use crate::peers::Peers;
 use crate::security::{self, HttpSecurity};
-use synod_node::config::{Config, HostPort, ListenerConfig};
-use synod_node::metadata::record::{Endpoint, Listener};
 
 /// The sockets for clients and for other brokers.
 #[derive(Debug)]
@@ -22,6 +22,7 @@ pub(super) struct Listeners {
     pub(super) kafka: Vec<Bound>,
     /// For etcd's clients.
     pub(super) kv: Option<Bound>,
+    pub(super) sqs: Option<Bound>,
     pub(super) peer: TcpListener,
     pub(super) peer_address: SocketAddr,
 }
@@ -45,7 +46,7 @@ impl Listeners {
     pub(super) async fn bind(
         config: &Config,
         listeners: Vec<Arc<security::Listener>>,
-        kv: Option<Arc<security::Listener>>,
+        [kv, sqs]: [Option<Arc<security::Listener>>; 2],
         peer_listen: &HostPort,
         health: &Health,
     ) -> Result<Listeners, ServeError> {
@@ -60,8 +61,9 @@ impl Listeners {
             kafka.push(bound(listener, setting).await?);
         }
         let kv = OptionFuture::from(kv.map(|it| bound(it, "kv_listen"))).await.transpose()?;
+        let sqs = OptionFuture::from(sqs.map(|it| bound(it, "sqs_listen"))).await.transpose()?;
         let (peer, peer_address) = bind(peer_listen, "peer_listen")?;
-        Ok(Listeners { kafka, kv, peer, peer_address })
+        Ok(Listeners { kafka, kv, sqs, peer, peer_address })
     }
 }
 

@@ -5,6 +5,11 @@ use std::ops::Range;
 
 use synod_log::batch::BatchHeader;
 use synod_log::key::PartitionKey;
+use synod_node::groups::partition_state::States;
+use synod_node::groups::{Cause, CommittedOffset, Overview, TopicPartition};
+use synod_node::metadata::{MetadataImage, TopicId};
+use synod_node::partition::PartitionView;
+use synod_node::queues::Summary;
 
 use super::lags::Lags;
 use crate::broker::Broker;
@@ -12,10 +17,6 @@ use crate::clock;
 use crate::metrics::{
     GroupOffsetSnapshot, GroupSnapshot, GroupsSnapshot, QueueSnapshot, RebalanceSnapshot,
 };
-use synod_node::groups::partition_state::States;
-use synod_node::groups::{Cause, CommittedOffset, Overview, TopicPartition};
-use synod_node::metadata::{MetadataImage, TopicId};
-use synod_node::partition::PartitionView;
 
 /// Committed offsets whose lag in seconds one scrape looks up: each may read from the disk.
 const LAGS_IN_SECONDS: usize = 10_000;
@@ -92,7 +93,11 @@ impl Look<'_> {
             let new = || QueueSnapshot { topic: found.name.clone(), ..QueueSnapshot::default() };
             let queue = by_topic.entry(found.name.clone()).or_insert_with(new);
             let Some(state) = &stored.state else { continue };
-            let found = self.lag(*key, state.start_offset, |log| state.lag(log));
+            let found = self.lag(*key, state.start_offset, |log| {
+                let summary = Summary::new(state, log.clone(), clock::now());
+                queue.expired += summary.map_or(0, |it| it.expired_count());
+                state.lag(log)
+            });
             let (lag, seconds) = found.unwrap_or_default();
             queue.lag += lag;
             queue.oldest_seconds = queue.oldest_seconds.max(seconds.unwrap_or_default());
@@ -111,7 +116,7 @@ impl Look<'_> {
         &mut self,
         key: PartitionKey,
         next: u64,
-        behind: impl Fn(Range<u64>) -> u64,
+        behind: impl FnOnce(Range<u64>) -> u64,
     ) -> Option<(u64, Option<f64>)> {
         let (lag, time_ms) =
             match self.broker.directory().partition(TopicId::of(key), key.partition) {

@@ -30,7 +30,7 @@ pub(crate) use self::sasl::{Exchange, Failure, Step, check_password};
 use self::watched::{Watched, Watcher};
 
 /// The name of a client that has proved none.
-const ANONYMOUS: &str = "ANONYMOUS";
+pub(crate) const ANONYMOUS: &str = "ANONYMOUS";
 
 /// All that the configuration says of security, with its files read.
 #[derive(Debug)]
@@ -38,6 +38,7 @@ pub(crate) struct Security {
     pub(crate) listeners: Vec<Arc<Listener>>,
     /// The port for etcd's clients.
     pub(crate) kv: Option<Arc<Listener>>,
+    pub(crate) sqs: Option<Arc<Listener>>,
     pub(crate) peers: PeerSecurity,
     pub(crate) http: HttpSecurity,
     pub(crate) watcher: Watcher,
@@ -57,12 +58,14 @@ impl Security {
         let kv =
             config.kv_listener().map(|it| Listener::load(it, &["h2", "http/1.1"], &mut watcher));
         let kv = kv.transpose().map_err(|error| format!("kv_listen: {error}"))?;
+        let sqs = config.sqs_listener().map(|it| Listener::load(it, &["http/1.1"], &mut watcher));
+        let sqs = sqs.transpose().map_err(|error| format!("sqs_listen: {error}"))?;
         let peers =
             PeerSecurity::load(config, &mut watcher).map_err(|it| format!("peers: {it}"))?;
         let http = HttpSecurity::load(config, &mut watcher).map_err(|it| format!("HTTP: {it}"))?;
         warn_of_gaps(config);
         config.less_protected_ports().iter().for_each(|port| tracing::warn!("{port}"));
-        Ok(Security { listeners, kv, peers, http, watcher })
+        Ok(Security { listeners, kv, sqs, peers, http, watcher })
     }
 }
 

@@ -18,9 +18,10 @@ use tokio::time::{Instant, sleep};
 use super::{activity, list_connections, mirrors};
 use crate::api::api_versions::finalized;
 use crate::api::error_codes::of_admin_error;
-use crate::api::rights;
+use crate::api::security::access_keys;
 use crate::api::security::alter_security::{Refusal, check_cluster, invalid};
 use crate::api::topics::deleted_topics;
+use crate::api::{queues, rights};
 use crate::context::Context;
 use crate::limits::{CARRY_OUT_TIMEOUT, ISR_REPORT_INTERVAL, ISR_REPORT_MAX_AGE};
 use crate::security::audit::{AUDIT, field};
@@ -46,6 +47,16 @@ pub(crate) async fn handle(
         if let Ok(command) = serde_json::from_str(&request.operation) {
             return Box::pin(deleted_topics::handle(context, header, command, request.dry_run))
                 .await;
+        }
+        if !request.dry_run
+            && let Ok(command) = serde_json::from_str(&request.operation)
+        {
+            return Box::pin(queues::commands::handle(context, header, command)).await;
+        }
+        if !request.dry_run
+            && let Ok(command) = serde_json::from_str(&request.operation)
+        {
+            return Box::pin(access_keys::handle(context, &looking, command)).await;
         }
         check_cluster(if request.dry_run { &looking } else { context })?;
         let operation = serde_json::from_str(&request.operation)

@@ -1,5 +1,6 @@
 //! The APIs of authentication, ACLs, users and quotas.
 
+pub(super) mod access_keys;
 pub(super) mod acls;
 pub(super) mod alter_security;
 pub(super) mod operations;

@@ -3,15 +3,14 @@
 use std::sync::Arc;
 
 use synod_log::key::PartitionKey;
-
-use crate::broker::Broker;
 use synod_node::attached::AttachedKind;
 use synod_node::groups::{Coordinator, OFFSETS_TOPIC};
 use synod_node::host::Kind;
 use synod_node::kv::{KV_TOPIC, KvService};
-use synod_node::queues;
-use synod_node::schedule;
 use synod_node::transactions::{self, TRANSACTIONS_TOPIC};
+use synod_node::{deduplication, queues, schedule};
+
+use crate::broker::Broker;
 
 /// The replicated services, each of which stores its state in an internal topic.
 pub(super) fn kinds(broker: &Broker) -> Vec<Kind> {
@@ -43,6 +42,7 @@ pub(super) fn attached(broker: &Broker) -> Vec<AttachedKind> {
     let budgets = broker.state_budgets();
     vec![
         queues::kind(broker.id(), broker.statics().clone(), budgets.queues.clone()),
+        deduplication::kind(budgets.queues.clone()),
         schedule::kind(budgets.schedules.clone()),
         synod_mirror::kind(broker.mirrors().clone()),
     ]

@@ -46,6 +46,8 @@ pub(crate) async fn fetch(
             if error_code == ErrorCode::SHARE_SESSION_LIMIT_REACHED {
                 wait_or_stop(context, wait).await;
             }
+            let sender = (request.group_id, request.member_id);
+            save_acknowledgements(context, error_code, sender, &request.topics).await;
             return ShareFetchResponse { error_code, ..Default::default() };
         }
     };
@@ -53,7 +55,7 @@ pub(crate) async fn fetch(
     // The fetch does not wait until the acknowledgements are durable; only the response does.
     partitions.acknowledge(&request.topics, request.is_renew_ack).await;
     if epoch == FINAL_EPOCH {
-        partitions.release(context.broker().share_sessions().close(&member)).await;
+        partitions.release(context.broker().share_sessions().close(&member), true).await;
     } else if let Some(limits) = limits(context, &request, wait) {
         partitions.acquire(limits, wait).await;
     }
@@ -68,6 +70,7 @@ pub(crate) async fn acknowledge(
     request: ShareAcknowledgeRequest,
 ) -> ShareAcknowledgeResponse {
     let (sessions, epoch) = (context.broker().share_sessions(), request.share_session_epoch);
+    let sender = (request.group_id.clone(), request.member_id.clone());
     let begun = member(context, request.group_id, request.member_id).and_then(|member| {
         if epoch == INITIAL_EPOCH {
             return Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH);
@@ -79,12 +82,15 @@ pub(crate) async fn acknowledge(
     });
     let member = match begun {
         Ok(member) => member,
-        Err(error_code) => return ShareAcknowledgeResponse { error_code, ..Default::default() },
+        Err(error_code) => {
+            save_acknowledgements(context, error_code, sender, &request.topics).await;
+            return ShareAcknowledgeResponse { error_code, ..Default::default() };
+        }
     };
     let mut partitions = Partitions::new(context, &member);
     partitions.acknowledge(&request.topics, request.is_renew_ack).await;
     if epoch == FINAL_EPOCH {
-        partitions.release(sessions.close(&member)).await;
+        partitions.release(sessions.close(&member), true).await;
     }
     let response = respond(context, partitions.finish().await, &settings(context, &member));
     let partition = |it: PartitionData| share_acknowledge::PartitionData {
@@ -105,10 +111,32 @@ pub(crate) async fn acknowledge(
     }
 }
 
+/// Applies the acknowledgements of a session that has ended with a restart of this broker. The
+/// locks have outlived it, and the client will not send the acknowledgements again.
+async fn save_acknowledgements(
+    context: &Context,
+    error: ErrorCode,
+    (group, id): (Option<Str>, Option<Str>),
+    topics: &[FetchTopic],
+) {
+    if error == ErrorCode::SHARE_SESSION_NOT_FOUND
+        && let Ok(member) = member(context, group, id)
+    {
+        let mut partitions = Partitions::new(context, &member);
+        partitions.acknowledge(topics, true).await;
+        partitions.finish().await;
+    }
+}
+
 /// Closes the share sessions of a connection that has ended, and releases their records.
 pub(crate) async fn close_sessions(context: &Context) {
-    for (member, ids) in context.broker().share_sessions().close_connection(context.number()) {
-        Partitions::new(context, &member).release(ids).await;
+    let closed = context.broker().share_sessions().close_connection(context.number());
+    // The broker has closed the connection itself, so the worker is probably still running.
+    if *context.broker().stopping().borrow() || context.is_redirected() {
+        return;
+    }
+    for (member, ids) in closed {
+        Partitions::new(context, &member).release(ids, false).await;
     }
 }
 
@@ -164,6 +192,9 @@ fn limits(context: &Context, request: &ShareFetchRequest, wait: Duration) -> Opt
     let limits = FetchLimits {
         max_records: u64::try_from(request.max_records).ok()?,
         max_bytes: usize::try_from(request.max_bytes).ok()?.min(limit),
+        min_bytes: usize::try_from(request.min_bytes.min(request.max_bytes))
+            .unwrap_or(0)
+            .min(limit),
         is_exact: request.share_acquire_mode == 1,
         may_wait: !wait.is_zero(),
     };

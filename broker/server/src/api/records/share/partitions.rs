@@ -4,18 +4,23 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_node::metadata::{TopicId, is_internal};
+use futures_util::future::join_all;
+use synod_node::metadata::{JOB_LEVEL, TopicId, is_internal};
 use synod_node::partition::PartitionView;
 use synod_node::queues::{
-    Ack, AckKind, Acquired, Action, Fetch, FetchLimits, Fetched, QueueError, QueueRequest,
+    Ack, AckKind, Acquired, Action, Change, Fetch, FetchLimits, Fetched, QueueError, QueueRequest,
+    Update, Worker,
 };
 use synod_node::shard::ShardRequest;
+use synod_wire::jobs::JobError;
 use synod_wire::messages::share_fetch::{AcquiredRecords, FetchTopic, PartitionData};
 use synod_wire::security::ResourceType::Topic;
 use synod_wire::{ErrorCode, Str, Uuid};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::wait_or_stop;
+use crate::api::queues::leader;
 use crate::api::records::lookup::Lookup;
 use crate::api::records::produce::wire_offset;
 use crate::api::topics::internal_topics::check_open;
@@ -31,12 +36,18 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A partition that is led here, and whether it is new to the session.
 type Source = (Arc<PartitionView>, bool);
 
+/// How long acknowledgements are repeated while their partition has no leader.
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Without a value, the partition is not led here.
+type Outcome = oneshot::Receiver<Result<(), QueueError>>;
+
 /// The partitions that one request of a member uses.
 pub(super) struct Partitions<'a> {
     context: &'a Context,
     member: &'a Member,
     lookup: Lookup<'a>,
-    acknowledging: Vec<(PartitionId, oneshot::Receiver<Result<(), QueueError>>)>,
+    acknowledging: Vec<(PartitionId, Vec<Ack>, Outcome)>,
     results: BTreeMap<PartitionId, PartitionData>,
 }
 
@@ -65,12 +76,15 @@ impl<'a> Partitions<'a> {
     pub(super) async fn acknowledge(&mut self, topics: &[FetchTopic], may_renew: bool) {
         for (id, acks) in parse_acks(topics, may_renew) {
             match (self.led(id).await, acks) {
+                (Err(ErrorCode::NOT_LEADER_OR_FOLLOWER), Ok(acks)) => {
+                    self.acknowledging.push((id, acks, oneshot::channel().1));
+                }
                 (Err(code), _) => self.result(id).acknowledge_error_code = code,
                 (Ok(_), Err(error)) => self.note_acknowledged(id, Err(error)),
                 (Ok(view), Ok(acks)) => {
                     let ((reply, outcome), member) = (answer(), self.member.id.clone());
-                    self.send(&view, Action::Acknowledge { member, acks, reply }).await;
-                    self.acknowledging.push((id, outcome));
+                    self.send(&view, Action::acknowledge(member, acks.clone(), reply)).await;
+                    self.acknowledging.push((id, acks, outcome));
                 }
             }
         }
@@ -93,7 +107,20 @@ impl<'a> Partitions<'a> {
         // The first partition has priority, so that a backlog in one does not starve the others.
         let Some(first) = turn.checked_rem(sources.len()) else { return };
         sources.rotate_left(first);
-        for (key, outcome) in self.fetch(&sources, limits, wait).await {
+        let deadline = Instant::now() + wait;
+        let mut fetched = self.fetch(&sources, limits, wait).await;
+        if fetched.is_empty() && limits.may_wait && limits.min_bytes > 1 {
+            fetched = self.fetch(&sources, FetchLimits { may_wait: false, ..limits }, wait).await;
+        }
+        // Clients fetch again at once after these errors.
+        if fetched
+            .iter()
+            .all(|it| matches!(it.1, Err(QueueError::MemoryLimit | QueueError::Storage)))
+            && !fetched.is_empty()
+        {
+            wait_or_stop(self.context, deadline.saturating_duration_since(Instant::now())).await;
+        }
+        for (key, outcome) in fetched {
             let result = self.result((Uuid(key.topic), key.partition.cast_signed()));
             match outcome {
                 Ok(acquired) => {
@@ -107,27 +134,51 @@ impl<'a> Partitions<'a> {
     }
 
     /// Releases the records that the member holds in these partitions.
-    pub(super) async fn release(&self, partitions: Vec<PartitionId>) {
+    pub(super) async fn release(&self, partitions: Vec<PartitionId>, is_clean: bool) {
         for (topic, index) in partitions {
             let (topic, index) = (TopicId::from_bytes(topic.0), index.cast_unsigned());
             if let Some(view) = self.context.partitions().partition(topic, index) {
-                self.send(&view, Action::Release { member: self.member.id.clone() }).await;
+                self.send(&view, Action::Release { member: self.member.id.clone(), is_clean })
+                    .await;
             }
         }
     }
 
     pub(super) async fn finish(mut self) -> BTreeMap<PartitionId, PartitionData> {
-        for (id, outcome) in std::mem::take(&mut self.acknowledging) {
-            // There is no outcome if the shard has stopped.
-            self.note_acknowledged(id, outcome.await.unwrap_or(Err(QueueError::NotLeader)));
+        let acknowledging = std::mem::take(&mut self.acknowledging).into_iter();
+        let finish = async |(id, acks, outcome): (_, _, Outcome)| match outcome.await {
+            Err(_) | Ok(Err(QueueError::NotLeader)) => (id, self.forward(id, acks).await),
+            Ok(result) => (id, result),
+        };
+        for (id, result) in join_all(acknowledging.map(finish)).await {
+            self.note_acknowledged(id, result);
         }
         self.results
+    }
+
+    /// Sends acknowledgements to the partition's new leader, which has the locks. Kafka's clients
+    /// would drop them.
+    async fn forward(&self, (topic, index): PartitionId, acks: Vec<Ack>) -> Result<(), QueueError> {
+        if !self.context.image().has_level(JOB_LEVEL) || self.context.is_redirected() {
+            return Err(QueueError::NotLeader);
+        }
+        let Member { group, id: member } = self.member.clone();
+        let update =
+            Update { group, change: Change::Acknowledge { member, acks, is_in_session: false } };
+        let key = TopicId::from_bytes(topic.0).partition(index.cast_unsigned());
+        let forwarded = leader::update(self.context.broker(), key, update);
+        match tokio::time::timeout(FORWARD_TIMEOUT, forwarded).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(JobError::Receipt(_))) => Err(QueueError::InvalidRecordState),
+            _ => Err(QueueError::NotLeader),
+        }
     }
 
     async fn fetch(&self, sources: &[Source], limits: FetchLimits, wait: Duration) -> Fetched {
         let (reply, mut fetched) = answer();
         let keys: Vec<_> = sources.iter().map(|it| it.0.key()).collect();
-        let fetch = CloseOnDrop(Fetch::new(self.member.id.clone(), limits, &keys, reply));
+        let fetch =
+            CloseOnDrop(Fetch::new(Worker::Member(self.member.id.clone()), limits, &keys, reply));
         for (view, is_new) in sources {
             self.send(view, Action::Acquire { fetch: fetch.0.clone(), is_new: *is_new }).await;
         }
@@ -204,11 +255,11 @@ fn count_sent(view: &PartitionView, acquired: &Acquired) {
     metrics.sent_records.add(acquired.record_count());
 }
 
-fn add_records(result: &mut PartitionData, Acquired { batches, ranges }: Acquired) {
+fn add_records(result: &mut PartitionData, Acquired { batches, ranges, .. }: Acquired) {
     result.records = batches.into();
     result.acquired_records.extend(ranges.into_iter().map(|range| AcquiredRecords {
         first_offset: wire_offset(range.offsets.start),
         last_offset: wire_offset(range.offsets.end - 1),
-        delivery_count: range.delivery_count.into(),
+        delivery_count: range.delivery_count.cast_signed(),
     }));
 }

@@ -1,0 +1,56 @@
+//! Finds the topics of a queue, and checks a client's permissions for them.
+
+use std::sync::Arc;
+
+use synod_log::key::PartitionKey;
+use synod_node::groups::partition_state::is_reserved;
+use synod_node::metadata::{JOB_LEVEL, MetadataImage, TopicImage, is_internal};
+use synod_wire::jobs::{JobError, Queue, delay_topic};
+use synod_wire::schedule::TARGET;
+use synod_wire::security::Operation::{Delete, Describe, Read, Write};
+use synod_wire::security::ResourceType::{Group, Topic};
+
+use crate::context::{Context, Rights};
+
+pub(crate) const FIND: Rights = &[(Describe, Topic)];
+pub(crate) const INSPECT: Rights = &[(Describe, Topic), (Describe, Group)];
+pub(crate) const SEND: Rights = &[(Write, Topic)];
+pub(crate) const CONSUME: Rights = &[(Read, Topic), (Read, Group)];
+pub(crate) const DISCARD: Rights = &[(Delete, Topic), (Read, Group)];
+
+/// Bytes of the id of a group that can have configs.
+const GROUP_SIZE: usize = 1024;
+
+/// The queue's topic, if the client has these permissions.
+pub(crate) fn open(
+    context: &Context,
+    queue: &Queue,
+    rights: Rights,
+) -> Result<Arc<TopicImage>, JobError> {
+    for (_, kind) in rights {
+        let name = if *kind == Group { &queue.group } else { &queue.topic };
+        context.with_rights(rights).check(*kind, name).map_err(JobError::Denied)?;
+    }
+    let image = context.image();
+    if !image.has_level(JOB_LEVEL) {
+        let message =
+            format!("this operation needs cluster version {JOB_LEVEL}; finish the upgrade");
+        return Err(JobError::Invalid(message));
+    }
+    let is_valid = (1..=GROUP_SIZE).contains(&queue.group.len())
+        && !is_reserved(&queue.group)
+        && !is_internal(&queue.topic);
+    let topic = image.topic(&queue.topic).filter(|it| is_valid && !it.partitions.is_empty());
+    topic.cloned().ok_or_else(|| JobError::NoQueue(queue.group.chars().take(256).collect()))
+}
+
+pub(crate) fn partitions(topic: &TopicImage) -> impl Iterator<Item = PartitionKey> + use<> {
+    let id = topic.id;
+    (0..topic.partitions.len() as u32).map(move |index| id.partition(index))
+}
+
+/// The topic that holds the delayed jobs of this one.
+pub(crate) fn delays(image: &MetadataImage, topic: &str) -> Option<Arc<TopicImage>> {
+    let found = image.topic(&delay_topic(topic))?;
+    (found.configs.get(TARGET)? == topic).then(|| found.clone())
+}

@@ -1,0 +1,54 @@
+//! Creates, lists and deletes the access keys of the SQS API.
+
+use bytes::Bytes;
+use synod_node::controller::request::SecurityItem;
+use synod_node::metadata::JOB_LEVEL;
+use synod_node::security::{AccessKey, Change, Secret};
+use synod_wire::ErrorCode;
+use synod_wire::jobs::{self, KeyCommand};
+
+use super::alter_security::{Refusal, alter, check_cluster, checked_name, invalid};
+use crate::clock::unix_time_ms;
+use crate::context::Context;
+use crate::random::random_id;
+
+/// `looking` needs only Describe on the cluster.
+pub(crate) async fn handle(
+    context: &Context,
+    looking: &Context,
+    command: KeyCommand,
+) -> Result<Bytes, Refusal> {
+    check_cluster(if matches!(command, KeyCommand::ListAccessKeys) { looking } else { context })?;
+    let keys = context.image().security().access_keys.clone();
+    let listed = match command {
+        KeyCommand::ListAccessKeys => keys.iter().map(|(id, key)| described(id, key)).collect(),
+        KeyCommand::CreateAccessKey { user } => {
+            let random = || random_id().map_err(|error| invalid(error.to_string()));
+            let (user, secret) = (checked_name("user name", &user)?.into(), Secret(random()?));
+            let key = AccessKey { user, secret, created_ms: unix_time_ms() };
+            let id = format!("SYND{:016X}", u128::from_be_bytes(random()?) as u64);
+            set(context, &id, Some(key.clone())).await?;
+            vec![jobs::AccessKey { secret: Some(key.secret_text()), ..described(&id, &key) }]
+        }
+        // The controller decides whether it exists: this broker's metadata may be behind.
+        KeyCommand::DeleteAccessKey { id } if set(context, &id, None).await? => Vec::new(),
+        KeyCommand::DeleteAccessKey { .. } => {
+            return Err((ErrorCode::RESOURCE_NOT_FOUND, Some("No access key has this id.".into())));
+        }
+    };
+    Ok(serde_json::to_vec(&listed).unwrap_or_default().into())
+}
+
+/// Returns whether that was a change.
+async fn set(context: &Context, id: &str, key: Option<AccessKey>) -> Result<bool, Refusal> {
+    if !context.image().has_level(JOB_LEVEL) {
+        return Err(invalid(format!("Access keys need cluster version {JOB_LEVEL}.")));
+    }
+    let change = Change::AccessKeySet { id: checked_name("key id", id)?.into(), key };
+    let outcome = alter(context, vec![Ok(SecurityItem::Make(vec![change]))]).await.pop();
+    Ok(outcome.transpose()?.is_some_and(|changes| !changes.is_empty()))
+}
+
+fn described(id: &str, AccessKey { user, created_ms, .. }: &AccessKey) -> jobs::AccessKey {
+    jobs::AccessKey { id: id.into(), user: user.to_string(), created_ms: *created_ms, secret: None }
+}
