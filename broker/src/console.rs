@@ -1,4 +1,4 @@
-//! Connects the web console to a broker, and decides who may use it.
+//! Connects the web console and the SQS API to a broker, and decides who may use them.
 
 use std::hash::{DefaultHasher, Hasher};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -10,7 +10,9 @@ use synod_client::cli::records::Registry;
 use synod_client::security::{Mechanism, Tls};
 use synod_console::{Console, PasswordVersions, Settings};
 use synod_node::config::{ClientAuth, Config, ListenerConfig};
+use synod_server::gateway::Service;
 use synod_server::http;
+use synod_wire::jobs::JobsOf;
 use synod_wire::security::Protocol;
 
 /// How long a page waits for a broker that does not accept connections.
@@ -24,6 +26,7 @@ pub(crate) fn make(
     config: &Config,
     addresses: &[SocketAddr],
     image: http::CurrentImage,
+    jobs: JobsOf,
 ) -> Result<http::Console, String> {
     let mut settings = settings(config, addresses)?;
     settings.password_versions = PasswordVersions::new(move |user| {
@@ -33,11 +36,25 @@ pub(crate) fn make(
         }
         hasher.finish()
     });
-    let console = Console::new(settings);
+    let console = Console::new(settings.with_jobs(jobs));
     Ok(Box::new(move |request, peer| {
         let console = console.clone();
         Box::pin(async move { console.respond(request, peer).await.map(BodyExt::boxed_unsync) })
     }))
+}
+
+/// The SQS API. It accepts any key only where the console needs no login, and would need none on
+/// the SQS port either.
+pub(crate) fn sqs(config: &Config) -> Service {
+    let (mut config, listeners) = (config.clone(), config.client_listeners());
+    config.console.enabled = true;
+    config.console.allow_anonymous &= !config.console.read_only;
+    if let Some(exposed) = config.sqs_listen.clone().filter(|it| !it.is_loopback()) {
+        config.http_listen = exposed;
+    }
+    let is_open =
+        choose_listener(&config, &listeners).is_ok_and(|it| !listeners[it].protocol.has_sasl());
+    Service { needs_login: !is_open, respond: synod_sqs::respond }
 }
 
 fn settings(config: &Config, addresses: &[SocketAddr]) -> Result<Settings, String> {
@@ -184,6 +201,22 @@ mod tests {
             let reason = access(protocols, change).unwrap_err();
             assert!(reason.contains("console.allow_anonymous"), "{reason}");
         }
+    }
+
+    #[test]
+    fn sqs_needs_access_keys_unless_an_open_console_could_do_the_same() {
+        let needs_keys = |address: &str, change: Change| {
+            let mut config = Config { sqs_listen: address.parse().ok(), ..Config::default() };
+            change(&mut config);
+            sqs(&config).needs_login
+        };
+        assert!(!needs_keys("127.0.0.1:1", |_| {}));
+        assert!(needs_keys("127.0.0.1:1", |it| it.http.token_file = Some("tokens".into())));
+        assert!(needs_keys("0.0.0.0:1", |_| {}));
+        assert!(!needs_keys("0.0.0.0:1", |it| it.console.allow_anonymous = true));
+        assert!(needs_keys("0.0.0.0:1", |it| {
+            (it.console.allow_anonymous, it.console.read_only) = (true, true);
+        }));
     }
 
     #[test]

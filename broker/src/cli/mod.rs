@@ -19,13 +19,15 @@ mod output;
 mod serve;
 mod version;
 
-use clap::error::ErrorKind;
-use clap::{CommandFactory, Parser, Subcommand};
 use std::ffi::OsString;
 use std::process::ExitCode;
+
+use clap::error::ErrorKind;
+use clap::{CommandFactory, Parser, Subcommand};
 use synod_benches::cli::BenchCommand;
 use synod_client::cli::{
-    ClientCommand, ClusterCommand, MirrorCommand, QueueCommand, SecurityCommand, StoreCommand,
+    AccessKeyCommand, ClientCommand, ClusterCommand, MirrorCommand, QueueCommand, SecurityCommand,
+    StoreCommand,
 };
 
 /// Exit code of a wrong command line or configuration.
@@ -71,6 +73,9 @@ enum Command {
     Store(Box<StoreCommand>),
     #[command(flatten)]
     Security(Box<SecurityCommand>),
+    /// Manage the access keys of the SQS API
+    #[command(subcommand)]
+    AccessKey(Box<AccessKeyCommand>),
     /// Create a test CA and TLS certificates for brokers and users
     Cert(cert::CertArgs),
     /// Benchmark a cluster
@@ -145,6 +150,7 @@ impl Command {
             Command::Mirror(command) => run_client(command.run()),
             Command::Store(command) => run_client(command.run()),
             Command::Security(command) => run_client(command.run()),
+            Command::AccessKey(command) => run_client(command.run()),
             Command::Cert(args) => args.run(),
             Command::Bench(command) => run_client(command.run()),
             Command::Log(command) => command.run(),

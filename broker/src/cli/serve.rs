@@ -61,6 +61,9 @@ pub(super) struct ConfigArgs {
     /// Listen address for the key-value store (etcd API) [default: disabled]
     #[arg(long, value_name = "HOST:PORT")]
     kv_listen: Option<String>,
+    /// Listen address for the SQS API [default: disabled]
+    #[arg(long, value_name = "HOST:PORT")]
+    sqs_listen: Option<String>,
     /// Initial brokers of the cluster, the same on each; a broker with another id joins them
     #[arg(long, value_name = "ID@HOST:PORT,...")]
     cluster: Option<String>,
@@ -112,8 +115,12 @@ impl ServeArgs {
         }
         loaded.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         let hangup = || Box::pin(synod_client::hangup::received()) as _;
-        let program =
-            Program { hangup, console: console::make, mirrors: synod_mirror_driver::install };
+        let program = Program {
+            hangup,
+            console: console::make,
+            sqs: console::sqs,
+            mirrors: synod_mirror_driver::install,
+        };
         match synod_server::run(loaded.config, program) {
             Ok(()) => ExitCode::SUCCESS,
             // What the operator wrote is wrong: a supervisor need not try again.
@@ -196,6 +203,7 @@ impl ConfigArgs {
             ("--peer-listen", "peer_listen", self.peer_listen),
             ("--http-listen", "http_listen", self.http_listen),
             ("--kv-listen", "kv_listen", self.kv_listen),
+            ("--sqs-listen", "sqs_listen", self.sqs_listen),
             ("--cluster", "cluster", self.cluster),
             ("--join", "join", self.join),
             ("--rack", "rack", self.rack),
@@ -226,6 +234,7 @@ mod tests {
             peer_listen: Some("c:3".into()),
             http_listen: Some("d:4".into()),
             kv_listen: Some("e:5".into()),
+            sqs_listen: Some("f:6".into()),
             cluster: Some("2@a:1".into()),
             rack: Some("r".into()),
             shards: Some("3".into()),
@@ -244,6 +253,7 @@ mod tests {
         assert_eq!(addresses, ["a:1", "c:3", "d:4"]);
         assert_eq!(config.advertise.map(|a| a.to_string()).as_deref(), Some("b:2"));
         assert_eq!(config.kv_listen.map(|a| a.to_string()).as_deref(), Some("e:5"));
+        assert_eq!(config.sqs_listen.map(|a| a.to_string()).as_deref(), Some("f:6"));
         assert_eq!(config.cluster.map(|c| c.to_string()).as_deref(), Some("2@a:1"));
         assert_eq!((config.rack.as_deref(), config.auto_create_topics), (Some("r"), false));
         assert_eq!(config.logging.level.to_string(), "warn");

@@ -1,19 +1,22 @@
 //! Merges the configuration layers, in increasing precedence: defaults, file, `KAFKA_*` variables,
 //! `SYNOD_*` variables, flags.
 
-use super::error::{nearest, quoted};
-use super::kafka::{self, Entry, Outcome, Status, UNRESOLVED, environment};
-use super::listeners::{self, LISTS, Listeners};
-use super::secrets::redacted;
-use super::settings::{self, ALIASES, GROUP_DEFAULTS, SETTINGS, TOPIC_DEFAULTS};
-use super::{ByteSize, Config, ConfigError, HostPort, Problem};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
+
 use synod_client::cli::{plain_setting_value, text_of_toml, toml_error};
 use synod_node::kafka_config::group_config_table::group_broker_keys;
 use synod_node::kafka_config::topic_config_table::{TOPIC_KEYS, topic_key};
 use toml::de::{DeTable, DeValue};
+
+use super::aliases::ALIASES;
+use super::error::{nearest, quoted};
+use super::kafka::{self, Entry, Outcome, Status, UNRESOLVED, environment};
+use super::listeners::{self, LISTS, Listeners};
+use super::secrets::redacted;
+use super::settings::{GROUP_DEFAULTS, SETTINGS, TOPIC_DEFAULTS};
+use super::{ByteSize, Config, ConfigError, HostPort, Problem, aliases, settings};
 
 /// Where a setting's value was written.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -195,7 +198,7 @@ impl Merge {
         if let Some(noted) = self.listeners.set(key, value, &at) {
             return self.problems.extend(noted.err());
         }
-        let (own_key, own_value) = settings::translate(key, value);
+        let (own_key, own_value) = aliases::translate(key, value);
         let Some(setting) = settings::find(own_key) else {
             return self.not_a_setting(key, value, at);
         };
@@ -395,7 +398,7 @@ impl Merge {
 
 /// Every key that may be written.
 fn known_keys() -> Vec<String> {
-    let others = settings::other_keys().map(|names| names.0).chain(LISTS.iter().map(|list| list.0));
+    let others = aliases::other_keys().map(|names| names.0).chain(LISTS.iter().map(|list| list.0));
     let plain = SETTINGS.iter().map(|setting| setting.key).chain(others).map(str::to_owned);
     let of_topics = TOPIC_KEYS.iter().map(|row| format!("{TOPIC_DEFAULTS}{}", row.name));
     let of_groups = group_broker_keys().map(|row| format!("{GROUP_DEFAULTS}{}", row.name));

@@ -10,7 +10,7 @@ use synod_wire::security::Protocol;
 use super::layers::PREFIX;
 use super::secrets::redacted;
 use super::settings::{self, Setting};
-use super::{ClientAuth, Config, ListenerConfig, Problem, Source};
+use super::{ClientAuth, Config, ListenerConfig, Problem, Source, aliases};
 
 const ADDRESS: &str = "address";
 const ADVERTISE: &str = "advertise";
@@ -88,7 +88,7 @@ impl Listeners {
         }
         let rest = key.strip_prefix("listener.")?;
         let (name, own) = rest.strip_prefix("name.").unwrap_or(rest).split_once('.')?;
-        let (own, value) = settings::translate(own, value);
+        let (own, value) = aliases::translate(own, value);
         let own = keys().find(|key| *key == own)?;
         self.are_named = true;
         Some(self.note(name, own, Written { value, ..written }))
@@ -223,7 +223,7 @@ pub(super) fn key_of_variable(variable: &str) -> Option<String> {
     let rest = variable.strip_prefix("SYNOD_LISTENER_")?.to_lowercase();
     let rest = rest.strip_prefix("name_").unwrap_or(&rest);
     let name = |key: &str| rest.strip_suffix(&format!("_{}", key.replace('.', "_")));
-    let mut keys = settings::other_keys().map(|names| names.0).chain(keys());
+    let mut keys = aliases::other_keys().map(|names| names.0).chain(keys());
     keys.find_map(|key| Some(key_of(name(key)?, key)))
 }
 

@@ -5,6 +5,7 @@
 //! is read and how it is shown. The file, the environment and the flags all supply text, so a value
 //! has the same meaning and the same errors in each.
 
+mod aliases;
 mod error;
 mod kafka;
 mod layers;
@@ -21,7 +22,6 @@ pub use kafka::{Import, Outcome, Status, describe_kafka_keys};
 pub use layers::{Layers, Loaded, Source};
 pub(crate) use memory::available_memory;
 pub use show::{Description, describe_settings, show_default, show_effective, show_json};
-
 pub use synod_node::config::*;
 
 #[cfg(test)]

@@ -1,8 +1,11 @@
 //! The table of settings: one row per key, and the only place that knows them all.
 
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use super::aliases::{ALIASES, current_key};
 use super::values::Value;
 use super::{ByteSize, Config, NotAValue, Seed};
-use std::{ops::RangeInclusive, time::Duration};
 
 /// One setting.
 pub(super) struct Setting {
@@ -40,51 +43,6 @@ pub(super) fn find(key: &str) -> Option<&'static Setting> {
     let key = current_key(key);
     let plain = key.replace('.', "_");
     SETTINGS.iter().find(|setting| setting.key == key || setting.key == plain)
-}
-
-/// Released keys that have been renamed, and their current names. Both set the same setting.
-pub(super) const ALIASES: [(&str, &str); 5] = [
-    ("acl.allow_without_rules", "acl.allow_if_no_acl_found"),
-    ("oauth.authority", "oauth.ca_file"),
-    ("peers.authority", "peers.ca_file"),
-    ("storage.carrier_size", "storage.wal_size"),
-    ("tls.authority", "tls.ca_file"),
-];
-
-/// The other names of settings, Kafka's and our released ones, each with the current key.
-pub(super) fn other_keys() -> impl Iterator<Item = (&'static str, &'static str)> {
-    KAFKA_KEYS.into_iter().chain(ALIASES)
-}
-
-fn current_key(key: &str) -> &str {
-    ALIASES.iter().find(|names| names.0 == key).map_or(key, |names| names.1)
-}
-
-/// Kafka's names for settings of security, and ours.
-pub(super) const KAFKA_KEYS: [(&str, &str); 13] = [
-    ("allow.everyone.if.no.acl.found", "acl.allow_if_no_acl_found"),
-    ("authorizer.class.name", "acl.enabled"),
-    ("connections.max.reauth.ms", "sasl.session_lifetime"),
-    ("sasl.enabled.mechanisms", "sasl.mechanisms"),
-    ("sasl.oauthbearer.expected.audience", "oauth.audience"),
-    ("sasl.oauthbearer.expected.issuer", "oauth.issuer"),
-    ("sasl.oauthbearer.jwks.endpoint.url", "oauth.jwks"),
-    ("sasl.oauthbearer.sub.claim.name", "oauth.subject_claim"),
-    ("ssl.client.auth", "tls.client_auth"),
-    ("ssl.keystore.location", "tls.certificate"),
-    ("ssl.principal.mapping.rules", "tls.principal_rules"),
-    ("ssl.truststore.location", "tls.ca_file"),
-    ("super.users", "acl.super_users"),
-];
-
-/// A key and its value in our words.
-pub(super) fn translate<'a>(key: &'a str, value: &str) -> (&'a str, String) {
-    let value = match key {
-        "authorizer.class.name" => (!value.trim().is_empty()).to_string(),
-        "connections.max.reauth.ms" => format!("{}ms", value.trim()),
-        _ => value.to_owned(),
-    };
-    (other_keys().find(|names| names.0 == key).map_or(key, |names| names.1), value)
 }
 
 /// Section of the settings that topics start from; its keys are Kafka's names.
@@ -191,6 +149,7 @@ pub(super) static SETTINGS: &[Setting] = &[
         "Listen address for the console, the HTTP API, metrics and health checks."
     ),
     setting!(kv_listen, "Listen address for the key-value store (etcd API). Unset: disabled."),
+    setting!(sqs_listen, "Listen address for the SQS API. Unset: disabled."),
     setting!(
         cluster,
         "Initial brokers of the cluster; use the same list on each of them. A broker whose \
@@ -565,6 +524,7 @@ pub(super) static SETTINGS: &[Setting] = &[
         peers.allow_unauthenticated_join,
         "Whether a broker that authenticates clients admits new brokers without mTLS."
     ),
+    setting!(sqs.tls, "Whether sqs_listen uses TLS, with tls.certificate."),
     setting!(http.tls, "Whether the HTTP port uses TLS, with tls.certificate."),
     setting!(
         http.token_file,

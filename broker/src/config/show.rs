@@ -1,9 +1,11 @@
 //! Shows configurations: the commented defaults, and the effective one with its sources.
 
-use super::secrets::redacted;
-use super::settings::{ALIASES, GROUP_DEFAULTS, KAFKA_KEYS, SETTINGS, Setting, TOPIC_DEFAULTS};
-use super::{ByteSize, Config, ListenerConfig, Loaded, Source, listeners};
 use std::fmt::Write;
+
+use super::aliases::{ALIASES, KAFKA_KEYS};
+use super::secrets::redacted;
+use super::settings::{GROUP_DEFAULTS, SETTINGS, Setting, TOPIC_DEFAULTS};
+use super::{ByteSize, Config, ListenerConfig, Loaded, Source, listeners};
 
 /// Settings whose default changes with `join`, `listeners` or `kafka_environment`.
 const UNPINNED: [&str; 4] = ["node_id", "listen", "http_listen", "data_dir"];

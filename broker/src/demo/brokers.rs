@@ -93,6 +93,7 @@ struct Running {
     /// Its HTTP address, once it was ready.
     http: Option<String>,
     kv: Option<String>,
+    sqs: Option<String>,
 }
 
 impl Brokers {
@@ -174,6 +175,11 @@ impl Brokers {
         self.members[&node].running.as_ref()?.kv.as_deref()
     }
 
+    /// The address of the SQS API, if the broker is ready and has `sqs_listen`.
+    pub fn sqs(&self, node: u32) -> Option<&str> {
+        self.members[&node].running.as_ref()?.sqs.as_deref()
+    }
+
     /// A broker's data directory.
     pub fn data_dir(&self, node: u32) -> PathBuf {
         self.setup.directory.join(format!("broker-{node}"))
@@ -239,7 +245,7 @@ impl Brokers {
             Some(stdout) => follow(stdout),
             None => mpsc::sync_channel(LINES).1,
         };
-        self.member(node).running = Some(Running { child, lines, http: None, kv: None });
+        self.member(node).running = Some(Running { child, lines, http: None, kv: None, sqs: None });
         Ok(())
     }
 
@@ -278,7 +284,10 @@ impl Brokers {
         while running.http.is_none() {
             let rest = deadline.saturating_duration_since(Instant::now());
             match running.lines.recv_timeout(rest) {
-                Ok(line) => (running.http, running.kv) = (field(&line, "http"), field(&line, "kv")),
+                Ok(line) => {
+                    [running.http, running.kv, running.sqs] =
+                        ["http", "kv", "sqs"].map(|it| field(&line, it))
+                }
                 Err(RecvTimeoutError::Timeout) => {
                     return Err(BrokerError::Late { node, after, log: tail(&log) });
                 }

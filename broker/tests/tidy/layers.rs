@@ -20,6 +20,7 @@ fn packages_depend_downwards_only() {
         ("broker/node/replica", with_io),
         ("broker/mirror", &["synod-broker", "synod-cli*", "synod-server", "tokio*", "getrandom"]),
         ("broker/server", &["synod-broker", "synod-benches", "synod-cli*"]),
+        ("broker/sqs", &["synod-broker", "synod-cli*", "synod-log", "synod-node"]),
         ("broker", &["synod-simulator"]),
         ("broker/simulator", &["synod-broker", "synod-cli*", "tokio*", "getrandom"]),
         ("log/batch", &["synod-*", "tokio", "tokio-util"]),
@@ -99,7 +100,7 @@ const MODULES: &[(&str, &[&str])] = &[
         ],
     ),
     ("broker/node/groups/src/", &["groups", "transactions"]),
-    ("broker/node/queues/src/", &["queues schedule"]),
+    ("broker/node/queues/src/", &["deduplication queues schedule"]),
     (
         "broker/server/src/",
         &[
@@ -114,7 +115,7 @@ const MODULES: &[(&str, &[&str])] = &[
             "context kv_leader",
             "api",
             "clients",
-            "kv",
+            "gateway kv",
             "run simulation",
         ],
     ),

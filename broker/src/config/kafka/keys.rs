@@ -5,9 +5,9 @@ use synod_node::kafka_config::config_key::ConfigKey;
 use super::Status::{Ignored, NotNeeded, Overridden, Translated, Unresolved};
 use super::table::{self, CONVERT_STORE, Rule};
 use super::{Entry, Outcome, Status};
-
-use crate::config::settings::{self, GROUP_DEFAULTS, KAFKA_KEYS, TOPIC_DEFAULTS};
-use crate::config::{Config, Limits, listeners};
+use crate::config::aliases::KAFKA_KEYS;
+use crate::config::settings::{GROUP_DEFAULTS, TOPIC_DEFAULTS};
+use crate::config::{Config, Limits, aliases, listeners, settings};
 
 /// Words that make an unknown key a matter of security.
 const SECURITY_WORDS: &str = "acl acls auth authentication authorizer jaas ldap listener oauth \
@@ -89,7 +89,7 @@ fn translation(entry: &Entry, all: &[Entry]) -> Translation {
             return Err((Unresolved, why.into()));
         }
         Rule::Guard(..) if KAFKA_KEYS.iter().any(|it| it.0 == key) => {
-            let (own, value) = settings::translate(key, value);
+            let (own, value) = aliases::translate(key, value);
             checked(own, &value, "")?
         }
         Rule::Guard(..) => return Err((NotNeeded, "Synod already works this way".into())),

@@ -9,8 +9,10 @@ use synod_node::kafka_config::group_config_table::group_broker_keys;
 use synod_node::kafka_config::topic_config_table::TOPIC_KEYS;
 use synod_node::limits::DECOMPRESSED_SIZE;
 
+use crate::config::aliases::KAFKA_KEYS;
 use crate::config::error::edit_distance;
-use crate::config::settings::{self, GROUP_DEFAULTS, KAFKA_KEYS, TOPIC_DEFAULTS};
+use crate::config::settings;
+use crate::config::settings::{GROUP_DEFAULTS, TOPIC_DEFAULTS};
 
 /// What to do with a key.
 #[derive(Clone, Copy)]
