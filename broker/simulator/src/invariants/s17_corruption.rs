@@ -29,6 +29,8 @@ pub(crate) struct Corruption {
     corrupted: BTreeMap<(NodeId, PartitionKey), CorruptRange>,
     /// Where each replica's log ended when it was last looked at.
     ends: BTreeMap<(NodeId, PartitionKey), u64>,
+    /// The end of the faulty tail that each replica has reported at its last startup.
+    faulty_ends: BTreeMap<(NodeId, PartitionKey), Option<u64>>,
     /// Whose device refused a read that it could have answered.
     refused: BTreeSet<NodeId>,
     /// Replicas that stopped for want of space, perhaps between two steps of a cut.
@@ -78,7 +80,13 @@ impl Corruption {
 
     /// A replica's log ends at `end`. Nobody knows how much is written after a turn that failed.
     pub(crate) fn note_end(&mut self, node: NodeId, key: PartitionKey, end: u64, failed: bool) {
-        self.ends.insert((node, key), if failed { u64::MAX } else { end });
+        // Nothing was cut there, so a repair also reveals the replica's own batches after it.
+        if failed || self.faulty_ends.get(&(node, key)) != Some(&Some(end)) {
+            self.faulty_ends.remove(&(node, key));
+            self.ends.insert((node, key), if failed { u64::MAX } else { end });
+        } else {
+            self.ends.entry((node, key)).and_modify(|it| *it = end.max(*it)).or_insert(end);
+        }
     }
 
     /// A replica's durability mark after a turn. One that cuts what it lost, or what stood on that,
@@ -108,7 +116,13 @@ impl Corruption {
     }
 
     /// The replica starts with what it found.
-    pub(crate) fn recovered(&self, node: NodeId, key: PartitionKey, durable: &Durable) -> Checked {
+    pub(crate) fn recovered(
+        &mut self,
+        node: NodeId,
+        key: PartitionKey,
+        durable: &Durable,
+    ) -> Checked {
+        self.faulty_ends.insert((node, key), durable.faulty_end);
         let end = self.ends.get(&(node, key)).copied().unwrap_or(0);
         demand(NAME_CUT, durable.log_end <= end, || {
             format!("{node} had {key} up to {end}, and comes back with {durable:?}")
