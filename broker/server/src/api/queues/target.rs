@@ -37,11 +37,15 @@ pub(crate) fn open(
             format!("this operation needs cluster version {JOB_LEVEL}; finish the upgrade");
         return Err(JobError::Invalid(message));
     }
-    let is_valid = (1..=GROUP_SIZE).contains(&queue.group.len())
-        && !is_reserved(&queue.group)
-        && !is_internal(&queue.topic);
-    let topic = image.topic(&queue.topic).filter(|it| is_valid && !it.partitions.is_empty());
-    topic.cloned().ok_or_else(|| JobError::NoQueue(queue.group.chars().take(256).collect()))
+    let name = || queue.group.chars().take(256).collect();
+    if !(1..=GROUP_SIZE).contains(&queue.group.len())
+        || is_reserved(&queue.group)
+        || is_internal(&queue.topic)
+    {
+        return Err(JobError::Invalid("the queue's name is empty, too long or reserved".into()));
+    }
+    let topic = image.topic(&queue.topic).filter(|it| !it.partitions.is_empty());
+    topic.cloned().ok_or_else(|| JobError::NoQueue(name()))
 }
 
 pub(crate) fn partitions(topic: &TopicImage) -> impl Iterator<Item = PartitionKey> + use<> {
