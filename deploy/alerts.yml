@@ -127,6 +127,10 @@ groups:
         expr: sum by (consumergroup, topic) (increase(synod_queue_dead_total[15m])) > 0
         annotations:
           summary: "Queue {{ $labels.consumergroup }} has given up on records of {{ $labels.topic }}"
+      - alert: SynodQueueJobsExpired
+        expr: sum by (consumergroup, topic) (increase(synod_queue_expired_total[15m])) > 0
+        annotations:
+          summary: "Records of {{ $labels.topic }} were deleted before queue {{ $labels.consumergroup }} finished them"
       - alert: SynodQueueDeadLettersBlocked
         expr: synod_queue_blocked_partitions > 0
         for: 1m

@@ -7,12 +7,14 @@ tests:
       - {series: 'synod_queue_oldest_seconds{consumergroup="healthy"}', values: 5x20}
       - {series: 'synod_queue_dead_total{consumergroup="failing"}', values: 0+1x20}
       - {series: 'synod_queue_dead_total{consumergroup="healthy"}', values: 7x20}
+      - {series: 'synod_queue_expired_total{consumergroup="failing"}', values: 0+1x20}
+      - {series: 'synod_queue_expired_total{consumergroup="healthy"}', values: 7x20}
       - {series: 'synod_queue_blocked_partitions{consumergroup="failing"}', values: 1x20}
       - {series: 'synod_queue_blocked_partitions{consumergroup="healthy"}', values: 0x20}
     promql_expr_test:
       - expr: count by (consumergroup) (ALERTS{alertstate="firing"})
         eval_time: 20m
-        exp_samples: [{labels: '{consumergroup="failing"}', value: 3}]
+        exp_samples: [{labels: '{consumergroup="failing"}', value: 4}]
   - interval: 1m
     input_series:
       - {series: 'synod_mirror_lag_seconds{mirror="failing"}', values: 0+60x20}
