@@ -93,23 +93,21 @@ pub(crate) fn npm(name: &str, source: &Path) -> PathBuf {
 
 /// Builds the driver of franz-go and kafka-go. Returns its path.
 pub(crate) fn go() -> PathBuf {
-    let source = drivers().join("go");
-    let files = [
-        "main.go",
-        "combined.go",
-        "kafkago.go",
-        "probe.go",
-        "secured.go",
-        "work.go",
-        "go.mod",
-        "go.sum",
-    ];
-    let texts = files.map(|name| fs::read_to_string(source.join(name)).expect("a Go source file"));
-    let dir = once("franz-go", &texts.concat(), |dir| {
+    go_program("franz-go", &drivers().join("go"))
+}
+
+/// Builds the Go program in a folder. Returns its path.
+pub(crate) fn go_program(name: &str, source: &Path) -> PathBuf {
+    let files = fs::read_dir(source).expect("a folder").flatten();
+    let files = files.filter(|it| it.file_name().to_string_lossy().split('.').any(|it| it == "go"));
+    let mut texts =
+        Vec::from_iter(files.map(|it| fs::read_to_string(it.path()).expect("a Go file")));
+    texts.sort();
+    let dir = once(name, &texts.concat(), |dir| {
         let hint = "go cannot build (is Go present and the module proxy reachable?)";
         let mut go = Command::new("go");
         go.args(["build", "-mod=readonly", "-o"]).arg(dir.join("driver")).arg(".");
-        run(go.current_dir(&source), hint);
+        run(go.current_dir(source), hint);
     });
     dir.join("driver")
 }

@@ -1,13 +1,14 @@
 //! Runs the commands of the manual as a reader types them.
 //!
-//! The `sh` and `python` blocks of each Markdown page run from top to bottom in one shell, which
-//! stops at the first failure. The shell starts in an empty directory, with an empty home directory
-//! and a loopback network of its own. A comment `# prints: TEXT` requires that its block prints a
-//! line that ends with TEXT. A comment on the line before a block changes how it is tested:
+//! The `sh`, `python`, `js` and `go` blocks of each Markdown page run from top to bottom in one
+//! shell, which stops at the first failure. The shell starts in an empty directory, with an empty
+//! home directory and a loopback network of its own. A comment `prints: TEXT` requires that its
+//! block prints a line that ends with TEXT. A comment on the line before a block changes how it is
+//! tested:
 //!
 //! | comment | meaning |
 //! |---|---|
-//! | `<!-- test: interop -->` | the block runs, and needs kcat, etcdctl or kafka-python |
+//! | `<!-- test: interop -->` | the block runs, and needs kcat, etcdctl, kafka-python or boto3 |
 //! | `<!-- test: NAME -->` | the Rust test NAME runs the block instead |
 //! | `<!-- test: with FILE -->` | the block runs in another shell, in a copy of the repository, after `stand_ins/FILE` |
 //!
@@ -24,7 +25,7 @@ use std::env;
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use crate::interop::install;
 use crate::support::namespaces;
@@ -190,7 +191,7 @@ fn blocks(page: &str) -> Vec<Block> {
 
 impl Block {
     fn runs(&self) -> bool {
-        ["sh", "python"].contains(&self.language.as_str())
+        ["sh", "python", "js", "go"].contains(&self.language.as_str())
             && self.test.as_ref().is_none_or(|it| it == "interop" || it.starts_with("with "))
     }
 
@@ -211,6 +212,8 @@ impl Block {
         let text = &self.text;
         match self.language.as_str() {
             "python" => format!("echo '{SEPARATOR}'; python3 <<'```'\n{text}```\n"),
+            "js" => format!("echo '{SEPARATOR}'; node --input-type=module <<'```'\n{text}```\n"),
+            "go" => format!("echo '{SEPARATOR}'; cat <<'```' >a.go; go run a.go\n{text}```\n"),
             // `set -e` alone ignores a failure before `&&`.
             _ => format!("echo '{SEPARATOR}'\n{text}(exit $?)\n"),
         }
@@ -220,7 +223,7 @@ impl Block {
     fn missing_from(&self, output: &str) -> Option<(usize, &str)> {
         let mut printed = output.lines();
         let lines = (self.line + 1..).zip(self.text.lines());
-        let mut expected = lines.filter_map(|(at, it)| Some((at, it.split_once("# prints: ")?.1)));
+        let mut expected = lines.filter_map(|(at, it)| Some((at, it.split_once(" prints: ")?.1)));
         expected.find(|(_, text)| !printed.any(|line| line.ends_with(text)))
     }
 }
@@ -281,7 +284,10 @@ fn execute(script: &str, blocks: &[&Block]) -> (bool, String) {
         let (kcat, etcdctl) = (install::kcat(), install::etcdctl());
         shell.env("PATH", namespaces::path_with(&[kcat.join("usr/bin"), etcdctl.join("usr/bin")]));
         shell.env("LD_LIBRARY_PATH", kcat.join(format!("usr/lib/{}-linux-gnu", env::consts::ARCH)));
-        shell.env("PYTHONPATH", install::python("kafka-python.txt"));
+        let modules = env::join_paths(["kafka-python.txt", "sqs.txt"].map(install::python));
+        shell.env("PYTHONPATH", modules.expect("paths")).env("AWS_EC2_METADATA_DISABLED", "true");
+        let cache = Command::new("go").args(["env", "GOCACHE"]).output().expect("Go is installed");
+        shell.env("GOCACHE", String::from_utf8_lossy(&cache.stdout).trim());
     }
     let output = File::create(file("output")).expect("a file for the output");
     shell.stdin(Stdio::null()).stderr(output.try_clone().expect("a descriptor")).stdout(output);

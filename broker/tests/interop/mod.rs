@@ -37,6 +37,7 @@ mod release;
 mod rewritten;
 mod secured;
 mod share_groups;
+mod sqs;
 mod streams;
 mod suites;
 mod tools;

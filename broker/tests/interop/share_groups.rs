@@ -115,6 +115,20 @@ fn two_workers_share_one_partition_and_failed_records_are_dead_lettered() {
 
 #[test]
 #[ignore = "interop"]
+fn python_workers_with_defaults_run_each_job_once_although_one_batch_outlasts_the_lock() {
+    let (broker, mut connection) = start(&[]);
+    printed(&broker, &["queue", "create", "jobs", "--lock-duration", "6s"]);
+    let records = vec![(String::new(), "accept"); 40];
+    produce(&mut connection, "jobs", &records);
+    let job = json!({
+        "do": "work", "topic": "jobs", "group": "jobs", "count": 40, "workers": 3, "seconds": 0.2,
+    });
+    let result = Client::Confluent.begin(broker.kafka(), job).join().expect("the client ends");
+    check_counts(Client::Confluent, &records, &deliveries(result));
+}
+
+#[test]
+#[ignore = "interop"]
 fn keys_keep_their_order_across_retries() {
     let (broker, mut connection) = start(&[]);
     let records = records(100);

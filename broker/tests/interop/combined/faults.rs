@@ -69,17 +69,17 @@ impl Injector<'_> {
             Change::Join => {
                 let node = self.cluster.join();
                 self.members.push(node);
-                self.register.route(node, self.cluster.kv(node));
+                self.register.routes().add(self.cluster, node);
             }
             Change::Drain(node) => self.insist(&format!("cluster drain {node}")),
             Change::Remove(node) => {
-                self.register.route(node, None);
+                self.register.routes().remove(node);
                 self.insist(&format!("cluster remove {node}"));
                 self.cluster.until("the removed broker ends", |it| !it.is_running(node));
                 self.members.retain(|member| *member != node);
             }
             Change::Replace(node) => {
-                self.register.route(node, None);
+                self.register.routes().remove(node);
                 self.cluster.lose_disk(node);
                 self.cluster.start(node).expect("a broker starts");
                 self.insist(&format!("cluster replace {node}"));
@@ -90,7 +90,7 @@ impl Injector<'_> {
 
     fn kill(&mut self, node: u32) {
         self.log(&format!("kill {node}"));
-        self.register.route(node, None);
+        self.register.routes().remove(node);
         self.cluster.kill(node);
         self.wait_up_to(1500);
         self.restart(node);
@@ -105,7 +105,7 @@ impl Injector<'_> {
 
     fn restart(&mut self, node: u32) {
         self.cluster.restart(node);
-        self.register.route(node, self.cluster.kv(node));
+        self.register.routes().add(self.cluster, node);
     }
 
     /// Repeats a command until it succeeds: the controller may be changing.

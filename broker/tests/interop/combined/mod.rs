@@ -1,15 +1,17 @@
 //! Java, librdkafka and franz-go run transactional pipelines, idempotent writes, a queue and a
-//! KIP-848 group, next to scheduled records and compare-and-set on the KV store and a mirror, while
-//! disks, clocks and links fail, and brokers are killed, paused, joined, drained, replaced and
-//! removed. See `docs/internals/testing.md`.
+//! KIP-848 group, next to an SQS FIFO queue, scheduled records, compare-and-set on the KV store and
+//! a mirror, while disks, clocks and links fail, and brokers are killed, paused, joined, drained,
+//! replaced and removed. See `docs/internals/testing.md`.
 
 mod driver;
 mod faults;
+mod fifo;
 mod judge;
 mod outages;
 mod progress;
 mod queue;
 mod register;
+mod routes;
 mod schedule;
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,6 +28,7 @@ use synod_log::random::Random;
 use tempfile::NamedTempFile;
 
 use self::driver::Driver;
+use self::fifo::Fifo;
 use self::register::Register;
 use self::schedule::Schedule;
 use crate::chaos::cluster::TestCluster;
@@ -49,7 +52,8 @@ const UNDELETED: &str = "undeleted";
 const PARTITIONS: i32 = 2;
 
 /// Few internal partitions keep the reassignments short, and frequent heartbeats the rebalances.
-const BROKER_ARGS: [&str; 6] = [
+const BROKER_ARGS: [&str; 7] = [
+    "--sqs-listen=127.0.0.1:0",
     "--kv-listen=127.0.0.1:0",
     "--set=groups.offsets_partitions=2",
     "--set=transactions.state_partitions=2",
@@ -125,6 +129,7 @@ async fn run(seed: u64) -> String {
         drivers.push(driver);
     }
     let register = Register::start(&cluster, seed);
+    let fifo = Fifo::start(register.routes(), seed);
     let schedule = Schedule::start(admin.cluster(), seed);
 
     let outages =
@@ -145,7 +150,7 @@ async fn run(seed: u64) -> String {
     drop(running);
     cluster.run(&format!("topic undelete {UNDELETED}"));
     cluster.judge(deleted).await;
-    let swaps = register.judge();
+    let (messages, swaps) = (fifo.judge(), register.judge());
     let results: Vec<_> = drivers.into_iter().map(Driver::finish).collect();
     let records = judge::topics(admin.cluster(), &results).await;
     let jobs = queue::judge(admin.cluster(), &results, &ends).await;
@@ -156,7 +161,7 @@ async fn run(seed: u64) -> String {
     let failures: Vec<_> = results.iter().map(|result| result.failures.len()).collect();
     format!(
         "no anomaly; {outages:?}; {changes}; {records} records, {swaps} swaps, {jobs}, {timers}, \
-         transactions committed {commits:?}, failed {failures:?}"
+         {messages} SQS messages, transactions committed {commits:?}, failed {failures:?}"
     )
 }
 

@@ -39,7 +39,7 @@ pub(super) async fn inject(
         let (node, started) = (1 + random.below(3) as u32, Instant::now());
         println!("{fault:?} on broker {node}");
         if fault == Fault::FailingDisk {
-            register.route(node, None);
+            register.routes().remove(node);
         }
         cluster.inject(node, fault);
         sleep(ONSET).await;
@@ -47,7 +47,7 @@ pub(super) async fn inject(
             cluster.until("the broker exits", |it| !it.is_running(node));
             cluster.repair(node);
             cluster.restart(node);
-            register.route(node, cluster.kv(node));
+            register.routes().add(cluster, node);
         }
         let mut healthy = cluster.bootstrap();
         healthy.remove(node as usize - 1);

@@ -3,11 +3,8 @@
 //! The checker sees the key as a log in which version n is offset n - 1. Each swap also creates a
 //! key below `log/`, so that the whole log can be read at the end.
 
-use std::collections::BTreeMap;
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::sync::{Arc, RwLock};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -17,17 +14,15 @@ use synod_client::history::{Guarantee, History, Outcome, Reader, Sender, Value};
 use synod_log::random::Random;
 
 use super::pace_ms;
+use super::routes::{Port, Routes};
 use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::interop::corpus::base64;
 
 const CLIENT_COUNT: u64 = 3;
 
-/// Shorter than many pauses, so that requests are still in flight when their client goes on.
-const TIMEOUT: Duration = Duration::from_secs(1);
-
 #[derive(Debug, Default)]
 struct Shared {
-    addresses: RwLock<BTreeMap<u32, String>>,
+    routes: Routes,
     /// The highest version in any response so far.
     version: AtomicI64,
     is_stopped: AtomicBool,
@@ -44,7 +39,7 @@ impl Register {
     pub(super) fn start(cluster: &TestCluster, seed: u64) -> Register {
         let (shared, history) = (Arc::default(), History::new(["register"]));
         let mut register = Register { shared, history, clients: Vec::new() };
-        cluster.nodes().for_each(|node| register.route(node, cluster.kv(node)));
+        cluster.nodes().for_each(|node| register.routes().add(cluster, node));
         for index in 0..CLIENT_COUNT {
             let (history, shared) = (&mut register.history, register.shared.clone());
             let (mut sender, mut reader) = (history.sender(Guarantee::Exact), history.reader());
@@ -60,14 +55,8 @@ impl Register {
         register
     }
 
-    /// Sets a broker's address. Withdraw it before the broker ends: its port is then free for
-    /// other processes.
-    pub(super) fn route(&self, node: u32, address: Option<&str>) {
-        let mut addresses = self.shared.addresses.write().expect("no client panics");
-        match address {
-            Some(address) => addresses.insert(node, address.to_owned()),
-            None => addresses.remove(&node),
-        };
+    pub(super) fn routes(&self) -> &Routes {
+        &self.shared.routes
     }
 
     pub(super) fn version(&self) -> i64 {
@@ -90,7 +79,7 @@ impl Register {
         let (started, mut random) = (Instant::now(), Random::new(0));
         let log = loop {
             assert!(started.elapsed() < WAIT_TIMEOUT, "the KV store cannot be read");
-            if let Some(log) = self.shared.call("range", &all, &mut random) {
+            if let Some(log) = self.shared.routes.call(Port::Kv, "range", &all, &mut random) {
                 break log;
             }
         };
@@ -109,7 +98,7 @@ impl Register {
 impl Drop for Register {
     fn drop(&mut self) {
         self.shared.is_stopped.store(true, Ordering::Relaxed);
-        self.shared.addresses.write().expect("no client panics").clear();
+        self.shared.routes.clear();
     }
 }
 
@@ -118,7 +107,8 @@ impl Shared {
     fn swap(&self, sender: &mut Sender, reader: &mut Reader, random: &mut Random) -> Option<()> {
         let key = base64(b"register");
         let (range, floor) = (json!({ "key": key }), self.version.load(Ordering::SeqCst));
-        let version = self.observe(reader, &self.call("range", &range, random)?, floor);
+        let version =
+            self.observe(reader, &self.routes.call(Port::Kv, "range", &range, random)?, floor);
         let value = sender.invoke(0);
         let put =
             |key| json!({ "request_put": { "key": key, "value": base64(&value.to_bytes(0)) } });
@@ -127,7 +117,7 @@ impl Shared {
             "success": [put(key.clone()), put(base64(format!("log/{value}").as_bytes()))],
             "failure": [{ "request_range": range }],
         });
-        let response = self.call("txn", &swap, random)?;
+        let response = self.routes.call(Port::Kv, "txn", &swap, random)?;
         if response["succeeded"] == true {
             sender.settle(value, Outcome::Written { offset: Some(version) });
             self.version.fetch_max(version + 1, Ordering::SeqCst);
@@ -148,22 +138,6 @@ impl Shared {
         }
         self.version.fetch_max(version, Ordering::SeqCst);
         version
-    }
-
-    /// Sends one request to the JSON gateway of a random broker. `None`: the outcome is unknown.
-    fn call(&self, method: &str, request: &Json, random: &mut Random) -> Option<Json> {
-        let mut stream = {
-            let addresses = self.addresses.read().expect("no client panics");
-            let index = random.below(addresses.len().max(1) as u64) as usize;
-            TcpStream::connect(addresses.values().nth(index)?).ok()?
-        };
-        stream.set_read_timeout(Some(TIMEOUT)).ok()?;
-        let (body, mut response) = (request.to_string(), String::new());
-        let head = format!("POST /v3/kv/{method} HTTP/1.0\r\nContent-Length: {}", body.len());
-        stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).ok()?;
-        stream.read_to_string(&mut response).ok()?;
-        let response: Json = serde_json::from_str(response.split_once("\r\n\r\n")?.1).ok()?;
-        response.get("header").is_some().then_some(response)
     }
 }
 

@@ -1,6 +1,7 @@
 """The job "work": members of a share group that acknowledge each record as its value says."""
 
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -44,6 +45,7 @@ def run(bootstrap: str, job: dict[str, Any]) -> list[tuple[int, int, bool]]:
                     raise RuntimeError(record.error())
                 offset, count = record.offset(), record.delivery_count()
                 deliveries.append((offset, count, offset in confirmed))
+                time.sleep(job.get("seconds", 0))
                 kind = verdict(record.value(), count)
                 consumer.acknowledge(record, kind)
                 if kind != AcknowledgeType.RELEASE or count == 5:

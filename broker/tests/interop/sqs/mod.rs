@@ -1,0 +1,79 @@
+//! AWS SDKs and job frameworks on the SQS API. Their programs are in `clients/sqs/`.
+
+mod balancer;
+mod rolling_restart;
+
+use std::ffi::OsStr;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+use crate::interop::install;
+use crate::interop::world::World;
+use crate::support::issuer::Issuer;
+use crate::support::{guarded, namespaces, process};
+
+const BROKERS: [&str; 3] = [
+    "--sqs-listen=127.0.0.1:0",
+    "--set=groups.offsets_partitions=2",
+    "--set=transactions.state_partitions=1",
+];
+
+fn sources() -> PathBuf {
+    install::drivers().join("sqs")
+}
+
+/// A program that knows only dummy keys and these addresses.
+fn client(program: impl AsRef<OsStr>, endpoints: &[String], brokers: &str) -> Command {
+    let modules = std::env::join_paths([install::python("sqs.txt"), sources()]).expect("paths");
+    let mut command = Command::new(program);
+    command.env_clear().env("PATH", namespaces::path_with(&[])).env("PYTHONPATH", modules).envs([
+        ("PYTHONDONTWRITEBYTECODE", "1"),
+        ("AWS_EC2_METADATA_DISABLED", "true"),
+        ("AWS_CONFIG_FILE", "/dev/null"),
+        ("AWS_SHARED_CREDENTIALS_FILE", "/dev/null"),
+        ("AWS_ACCESS_KEY_ID", "dummy"),
+        ("AWS_SECRET_ACCESS_KEY", "dummy"),
+        ("AWS_REGION", "us-east-1"),
+        ("AWS_DEFAULT_REGION", "us-east-1"),
+        ("AWS_ENDPOINT_URL", &endpoints[0]),
+        ("SQS_ENDPOINTS", &endpoints.join(",")),
+        ("SYNOD_BROKERS", brokers),
+    ]);
+    command
+}
+
+fn run_script(mut python: Command, name: &str, input: &str) {
+    python.arg(sources().join(name));
+    let output = process::run(python, input.as_bytes(), Duration::from_secs(300));
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
+#[test]
+#[ignore = "interop"]
+fn boto3_gets_the_behaviour_of_sqs_from_any_broker() {
+    let world = World::start_with(&BROKERS);
+    let endpoints = [1, 2, 3].map(|it| format!("http://{}", world.brokers.sqs(it).expect("ready")));
+    run_script(client("python3", &endpoints, &world.bootstrap()), "conformance.py", "");
+}
+
+#[test]
+#[ignore = "interop"]
+fn signatures_acls_and_quotas_apply_over_tls() {
+    let directory = tempfile::tempdir().expect("a directory");
+    guarded::prepare(directory.path(), "cert . --nodes 1");
+    let at = directory.path().display();
+    let settings = [
+        "listeners=SASL_PLAINTEXT://127.0.0.1:0",
+        "sqs_listen=127.0.0.1:0",
+        "sqs.tls=true",
+        &format!("tls.certificate={at}/node-1.pem"),
+        &format!("tls.key={at}/node-1.key"),
+    ];
+    let broker = guarded::start(directory.path(), &Issuer::new(), &settings);
+    let endpoints = [format!("https://{}", broker.sqs())];
+    let mut python = client("python3", &endpoints, broker.listener("SASL_PLAINTEXT"));
+    python.env("AWS_CA_BUNDLE", format!("{at}/ca.pem")).env("SYNOD_CLIENT_USER", "admin");
+    python.env("SYNOD_CLIENT_PASSWORD", guarded::password("admin"));
+    run_script(python, "secured.py", "");
+}
