@@ -289,3 +289,28 @@ async fn many_brokers_have_five_voters_and_replace_one_that_dies() {
     cluster.goes_on(&workload);
     cluster.judge(workload).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn new_jobs_and_scheduled_records_are_delivered_after_their_logs_were_lost() {
+    let args = ["--set=auto_rebalance=false", "--set=groups.offsets_partitions=1"];
+    let mut cluster = TestCluster::start_with(3, &args).await;
+    for (topic, replicas) in [("due", &[1, 2][..]), ("later", &[3]), ("jobs", &[3])] {
+        cluster.create_on(topic, replicas).await;
+    }
+    let cli = crate::mirror::Cli(cluster.kafka(1).to_string());
+    cli.run("topic alter later --set schedule.target=due");
+    let deliver = |lines: &str, count| {
+        for topic in ["jobs", "later"] {
+            cli.feed(&format!("produce {topic}"), lines);
+        }
+        assert_eq!(cli.run(&format!("queue work jobs --count {count} -- awk 1")), lines);
+        cli.until("consume due --exit", lines)
+    };
+    deliver("a\nb\n", 2);
+    cluster.lose_disk(3);
+    cluster.wait_lost("3");
+    cluster.run("cluster unsafe-recover 3 --yes");
+    cluster.restart(3);
+    assert_eq!(deliver("c\nd\ne\n", 3), "a\nb\nc\nd\ne\n");
+}

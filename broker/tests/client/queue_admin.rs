@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::mirror::Cli;
 use crate::support::broker::Broker;
 use crate::support::cli::{self, feed, printed, refused, run};
 use crate::support::metrics::{sample, scrape};
@@ -89,7 +90,10 @@ fn queue_survives_a_restart_and_is_reset_and_deleted() {
 
 #[test]
 fn invalid_configs_are_rejected_before_any_topic_is_created() {
-    let broker = start(&["--set=group.share.max.delivery.count.limit=20"]);
+    let broker = start(&[
+        "--set=group.share.max.delivery.count.limit=20",
+        "--set=errors.deadletterqueue.topic.name.prefix=dlq.",
+    ]);
     feed(&broker, &words("produce orders"), b"a\n");
     printed(&broker, &words("consume orders --group billing --exit"));
     for (line, reason) in [
@@ -138,8 +142,103 @@ fn redrive_moves_copies_and_header_only_dead_letters_once() {
         assert_eq!((output.status.code(), report), (Some(1), json!({"moved": 2, "skipped": 1})));
     }
     assert_eq!(records(&broker, "dlq.jobs", 0).len(), 4);
-    assert_eq!(synod(&broker, "queue redrive jobs"), json!({"moved": 0, "skipped": 0}));
+    // A later run keeps the skipped dead letter, and reports it again.
+    Cli(broker.kafka().into()).fails("queue redrive jobs", "skipped dead letter 0:1");
+    assert_eq!(records(&broker, "dlq.jobs", 0).len(), 3);
+    assert_eq!(synod(&broker, "queue discard jobs 1")["discarded"], 1);
     assert_eq!(records(&broker, "jobs", 1), [jobs[0].clone(), jobs[2].clone()]);
     let left = records(&broker, "dlq.jobs", 0);
     assert!(left.len() == 1 && left[0][1] == "foreign", "{left:?}");
+}
+
+/// Has `queue work` reject these jobs with the error `no such customer`.
+fn fail_jobs(broker: &Broker, options: &str, lines: &str) {
+    feed(broker, &words(format!("produce jobs {options}").trim()), lines.as_bytes());
+    let script = "echo no such customer >&2; exit 65";
+    let output = run(broker, &["queue", "work", "jobs", "-e", "--", "sh", "-c", script]);
+    assert!(String::from_utf8_lossy(&output.stderr).contains("now a dead letter"), "{output:?}");
+}
+
+/// The values of the jobs that are left, which it finishes.
+fn finish_jobs(broker: &Broker) -> String {
+    Cli(broker.kafka().into()).run("queue work jobs --until-empty -- cat")
+}
+
+#[test]
+fn single_dead_letters_have_their_error_and_are_retried_or_discarded() {
+    let broker = start(&[]);
+    synod(&broker, "queue create jobs --dead-letter-topic failed");
+    fail_jobs(&broker, "", "a\nb\nc\nd\n");
+    let letter = records(&broker, "failed", 0)[0].to_string();
+    assert!(letter.contains("65: no such customer"), "{letter}");
+    synod(&broker, "queue retry jobs 2");
+    synod(&broker, "queue discard jobs 0:1");
+    assert_eq!(finish_jobs(&broker), "c");
+    Cli(broker.kafka().into()).fails("queue retry jobs 1 2 9", "skipped 3 dead letters");
+    synod(&broker, "queue redrive jobs");
+    assert_eq!((&*finish_jobs(&broker), records(&broker, "failed", 0).len()), ("ad", 0));
+}
+
+#[test]
+fn redrive_moves_letters_with_the_same_offsets_from_a_topic_that_was_created_again() {
+    let broker = start(&[]);
+    synod(&broker, "queue create jobs");
+    fail_jobs(&broker, "", "a\nb\n");
+    synod(&broker, "topic delete jobs");
+    synod(&broker, "queue create jobs");
+    fail_jobs(&broker, "", "a\nc\n");
+    assert_eq!(synod(&broker, "queue redrive jobs")["moved"], 4);
+    assert_eq!(finish_jobs(&broker), "abac");
+}
+
+#[test]
+fn large_job_without_a_key_passes_through_a_small_compacted_dead_letter_topic() {
+    let broker = start(&[]);
+    synod(&broker, "queue create jobs");
+    synod(&broker, "topic alter jobs --set max.message.bytes=3MiB");
+    synod(
+        &broker,
+        "topic alter dlq.jobs --set max.message.bytes=1000 --set cleanup.policy=compact",
+    );
+    fail_jobs(&broker, "", &format!("{}\nsmall\n", "x".repeat(2 << 20)));
+    let jobs = records(&broker, "jobs", 0);
+    assert_eq!(synod(&broker, "queue redrive jobs --keep")["moved"], 2);
+    assert!(records(&broker, "jobs", 2) == jobs);
+}
+
+#[test]
+fn purge_drops_waiting_and_delayed_jobs_and_only_deletion_counts_as_expiry() {
+    let broker = start(&[]);
+    let cli = Cli(broker.kafka().into());
+    cli.run("queue create jobs --max-deliveries unlimited");
+    cli.feed("produce jobs --delay 1h", "later");
+    cli.feed("produce jobs --delay PT0.2S", "soon");
+    assert_eq!(cli.run("queue work jobs --count 1 -- cat"), "soon");
+    cli.until("topic describe jobs.delayed --json", r#""pending": 1"#);
+    cli.feed("produce jobs", "a\nb\n");
+    assert_eq!(synod(&broker, "queue purge jobs"), json!({"jobs": 2, "delayed": 1}));
+    cli.feed("produce jobs", "c\nd\ne\nf\n");
+    cli.run("topic trim jobs --offset 6");
+    let series = r#"synod_queue_expired_total{consumergroup="jobs",topic="jobs"}"#;
+    until_ok(|| i16::from(sample(&scrape(&broker), series) != Some(3.0)));
+    assert_eq!(finish_jobs(&broker), "f");
+    let (_, _, warning) = cli.attempt("queue alter jbos --backoff 1s", "");
+    assert!(warning.contains("jbos does not exist"), "{warning}");
+}
+
+#[test]
+fn group_that_starts_at_the_end_gets_the_first_jobs_of_an_added_partition() {
+    let broker = start(&[]);
+    let cli = Cli(broker.kafka().into());
+    cli.feed("produce jobs", "old");
+    cli.run("group config jobs --set share.auto.offset.reset=latest");
+    let mut worker = Worker::join(broker.kafka(), "jobs", "jobs");
+    until_ok(|| {
+        let request = worker.fetch_request(&[]);
+        worker.connection.call(1, &request);
+        i16::from(synod(&broker, "queue describe jobs")[0]["partitions"][0]["start_offset"] != 1)
+    });
+    cli.run("topic add-partitions jobs --to 2");
+    cli.feed("produce jobs --partition 1", "first");
+    assert_eq!(cli.run("queue work jobs --count 1 -- cat"), "first");
 }

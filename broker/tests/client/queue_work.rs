@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Lines};
 use std::os::unix::fs::PermissionsExt;
-use std::process::{Child, ChildStderr, Stdio};
+use std::process::{Child, ChildStderr, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -12,10 +12,12 @@ use super::block_on;
 use super::share::{broker, group, short_lock_ms};
 use crate::support::broker::Broker;
 use crate::support::cli::{command, feed, json, printed, refused, run, topic, unique};
+use crate::support::namespaces;
 
-/// A topic with one partition and these lines.
+/// A queue with one partition and these lines.
 fn queue(broker: &Broker, lines: &str) -> String {
     let topic = topic(broker, "jobs", "1");
+    printed(broker, &["queue", "create", &topic, "--no-dead-letters"]);
     feed(broker, &["produce", &topic], lines.as_bytes());
     topic
 }
@@ -36,6 +38,13 @@ fn outcomes(output: &[u8]) -> Vec<String> {
     lines
 }
 
+/// What a worker prints after the warning that its group is new.
+fn after_warning(errors: &[u8]) -> &str {
+    let (warning, rest) = str::from_utf8(errors).expect("text").split_once('\n').expect("a line");
+    assert!(warning.contains(" is new, so it also gets the jobs"), "{warning}");
+    rest
+}
+
 #[test]
 fn a_new_group_runs_earlier_jobs_and_the_exit_code_decides_the_outcome() {
     let broker = broker();
@@ -53,7 +62,8 @@ fn a_new_group_runs_earlier_jobs_and_the_exit_code_decides_the_outcome() {
         "3 5 released",
     ]);
     assert_eq!(outcomes(&output.stdout), expected);
-    assert_eq!(String::from_utf8_lossy(&output.stderr), "noise\n".repeat(9));
+    assert_eq!(String::from_utf8_lossy(&output.stdout).matches(r#""next":"dropped""#).count(), 2);
+    assert_eq!(after_warning(&output.stderr), "noise\n".repeat(9));
     assert_eq!(printed(&broker, &work(&topic, &group, &["-e"], "cat")), "");
 }
 
@@ -129,16 +139,18 @@ fn a_job_keeps_its_lock_until_it_ends_or_times_out() {
     let group = block_on(group(&broker, &[("share.record.lock.duration.ms", short_lock_ms())]));
     let output =
         run(&broker, &work(&topic, &group, &["-c", "1", "--job-timeout", "0.1"], "sleep 600"));
-    let expected =
-        format!("synod: {topic}-0, offset 0, delivery 1: killed at the job timeout; released\n");
-    assert_eq!(String::from_utf8_lossy(&output.stderr), expected);
+    let result = "killed at the job timeout; released for another delivery";
+    assert_eq!(
+        after_warning(&output.stderr),
+        format!("synod: {topic}-0, offset 0, delivery 1: {result}\n")
+    );
     let script = format!("sleep $(({} * 3 / 2000))", short_lock_ms());
     let output = printed(&broker, &work(&topic, &group, &["-j", "2", "-e", "-J"], &script));
     assert_eq!(outcomes(output.as_bytes()), ["0 2 accepted"]);
 }
 
 #[test]
-fn a_command_that_cannot_start_costs_at_most_one_delivery() {
+fn a_command_that_cannot_start_costs_no_delivery() {
     let broker = broker();
     let topic = queue(&broker, "a\nb\nc\n");
     let directory = tempfile::tempdir().expect("a directory");
@@ -155,7 +167,7 @@ fn a_command_that_cannot_start_costs_at_most_one_delivery() {
     fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).expect("executable");
     fails(path);
     let output = printed(&broker, &work(&topic, &topic, &["-e", "-J"], "true"));
-    assert_eq!(outcomes(output.as_bytes()), ["0 2 accepted", "1 1 accepted", "2 1 accepted"]);
+    assert_eq!(outcomes(output.as_bytes()), ["0 1 accepted", "1 1 accepted", "2 1 accepted"]);
 }
 
 #[test]
@@ -164,18 +176,27 @@ fn a_missing_topic_or_a_consumer_group_is_an_error() {
     let topic = queue(&broker, "a\n");
     let (_, error) = refused(&broker, &work("no-such-topic", &topic, &[], "true"));
     assert!(error.contains("no-such-topic"), "{error}");
-    printed(&broker, &["consume", &topic, "-g", &topic, "-e"]);
-    let (_, error) = refused(&broker, &work(&topic, &topic, &[], "true"));
+    let group = unique("readers");
+    printed(&broker, &["consume", &topic, "-g", &group, "-e"]);
+    let (_, error) = refused(&broker, &work(&topic, &group, &[], "true"));
     assert!(error.contains("is a consumer group"), "{error}");
 }
 
-/// A worker whose job runs, and that has taken note of a first signal.
-fn stopping(broker: &Broker, topic: &str, script: &str) -> (Child, Lines<BufReader<ChildStderr>>) {
-    let mut command = command(broker, &work(topic, topic, &["-J"], script));
+type Running = (Child, Lines<BufReader<ChildStderr>>);
+
+/// A worker whose job has printed `started`.
+fn running(broker: &Broker, topic: &str, slots: &str, script: &str) -> Running {
+    let mut command = command(broker, &work(topic, topic, &["-J", "-j", slots], script));
     let mut worker =
         command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it runs");
     let mut lines = BufReader::new(worker.stderr.take().expect("a pipe")).lines();
     assert_eq!(lines.next().expect("a line").expect("text"), "started");
+    (worker, lines)
+}
+
+/// A worker whose job runs, and that has taken note of a first signal.
+fn stopping(broker: &Broker, topic: &str, slots: &str, script: &str) -> Running {
+    let (worker, mut lines) = running(broker, topic, slots, script);
     kill_process(Pid::from_child(&worker), Signal::TERM).expect("signalled");
     let line = lines.next().expect("a line").expect("text");
     assert!(line.contains("a second signal kills"), "{line}");
@@ -186,7 +207,9 @@ fn stopping(broker: &Broker, topic: &str, script: &str) -> (Child, Lines<BufRead
 fn one_signal_lets_jobs_finish_and_a_second_kills_and_releases_them() {
     let broker = broker();
     let topic = queue(&broker, "a\nb\n");
-    let (worker, lines) = stopping(&broker, &topic, "sleep 600 & echo started; wait");
+    let (worker, lines) = stopping(&broker, &topic, "1", "sleep 600 & echo started; wait");
+    // The worker takes two signals within 250 ms for one.
+    std::thread::sleep(std::time::Duration::from_millis(250));
     kill_process(Pid::from_child(&worker), Signal::INT).expect("signalled");
     // The pipe closes only when the job's own child is gone too.
     assert_eq!(lines.count(), 1);
@@ -199,13 +222,69 @@ fn one_signal_lets_jobs_finish_and_a_second_kills_and_releases_them() {
     let directory = tempfile::tempdir().expect("a directory");
     let gate = directory.path().join("gate");
     let script = format!("echo started; until [ -e {} ]; do sleep 0.05; done", gate.display());
-    let (worker, _lines) = stopping(&broker, &topic, &script);
+    let (worker, _lines) = stopping(&broker, &topic, "1", &script);
+    // Meanwhile the partition's other job goes to another worker.
+    let rest = printed(&broker, &work(&topic, &topic, &["-c", "1", "-J"], "true"));
+    assert_eq!(outcomes(rest.as_bytes()), ["1 1 accepted"]);
     fs::write(gate, "").expect("written");
     let output = worker.wait_with_output().expect("it ends");
     assert_eq!(
         (output.status.code(), outcomes(&output.stdout)),
         (Some(0), vec!["0 2 accepted".into()])
     );
-    let rest = printed(&broker, &work(&topic, &topic, &["-e", "-J"], "true"));
-    assert_eq!(outcomes(rest.as_bytes()), ["1 1 accepted"]);
+}
+
+#[test]
+fn job_ends_with_its_killed_worker_and_goes_to_the_next_one() {
+    let broker = broker();
+    let topic = queue(&broker, &"x".repeat(900_000));
+    let directory = tempfile::tempdir().expect("a directory");
+    let pipe = directory.path().join("pipe");
+    assert!(Command::new("mkfifo").arg(&pipe).status().expect("it runs").success());
+    let script = format!("echo started >&2; sleep 3600 > {} & wait", pipe.display());
+    let (mut worker, _lines) = running(&broker, &topic, "1", &script);
+    let pipe = fs::File::open(pipe).expect("the job's child opens it");
+    worker.kill().expect("killed");
+    worker.wait().expect("it ends");
+    assert_eq!(std::io::read_to_string(pipe).expect("the job's child ends"), "");
+    assert_eq!(printed(&broker, &["queue", "work", &topic, "-e", "--", "wc", "-c"]), "900000\n");
+}
+
+#[test]
+fn stopping_workers_use_up_no_delivery() {
+    let broker = broker();
+    let topic = queue(&broker, "");
+    printed(&broker, &["queue", "alter", &topic, "--max-deliveries", "2"]);
+    feed(&broker, &["produce", &topic], b"slow\n");
+    let directory = tempfile::tempdir().expect("a directory");
+    let gate = directory.path().join("gate");
+    let script = format!("echo started; until [ -e {} ]; do sleep 0.05; done", gate.display());
+    // Its free slots have a fetch waiting when the signal arrives.
+    let (mut worker, _lines) = stopping(&broker, &topic, "4", &script);
+    feed(&broker, &["produce", &topic], b"a\nb\n");
+    let rest = printed(&broker, &work(&topic, &topic, &["-c", "2", "-J"], "true"));
+    fs::write(gate, "").expect("written");
+    assert!(worker.wait().expect("it ends").success());
+    assert_eq!(outcomes(rest.as_bytes()), ["1 1 accepted", "2 1 accepted"]);
+}
+
+#[test]
+#[ignore = "interop: needs ip, and root or user namespaces"]
+fn worker_reaps_orphans_as_process_1_and_lets_a_job_finish_under_timeout() {
+    const SCRIPT: &str = r#"
+        set -e
+        PATH=$PATH:/usr/sbin:/sbin ip link set lo up
+        synod serve > broker.log 2>&1 &
+        synod cluster health --wait > health.log
+        synod queue create jobs > create.log
+        seq 2 | synod produce jobs
+        unshare --pid --fork --mount-proc synod queue work jobs --count 1 -- sh -c '
+            orphan=$(sleep 0.1 & echo $!)
+            while [ -e /proc/$orphan ]; do sleep 0.05; done; echo reaped'
+        timeout 600 synod queue work jobs -- sh -c '
+            read -r _ _ _ timeout _ < /proc/$PPID/stat; kill $timeout; sleep 1; echo finished'
+    "#;
+    let directory = tempfile::tempdir().expect("a directory");
+    let output = namespaces::bash(SCRIPT).current_dir(&directory).output().expect("it runs");
+    assert_eq!(output.stdout, b"reaped\nfinished\n", "{output:?}");
 }

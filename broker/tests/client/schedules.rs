@@ -29,6 +29,12 @@ pub(super) fn schedule(broker: &Broker, options: &str, lines: &str) {
     feed(broker, &args, lines.as_bytes());
 }
 
+/// Returns whether the id was pending in the topic `later`.
+fn cancel(broker: &Broker, id: &str) -> bool {
+    let args = ["produce", "later", "--cancel", "--json", "--schedule-id", id];
+    json(&feed(broker, &args, b""))["matched"].as_bool().expect("a result")
+}
+
 /// A broker with a topic `later` whose target is `due`.
 pub(super) fn start(args: &[&str], target_options: &str) -> Broker {
     let broker = Broker::start_with(args);
@@ -97,7 +103,7 @@ fn later_record_replaces_or_cancels_its_id_also_across_kill_9() {
     }
     schedule(&broker, "", "at once");
     assert_eq!(values(&broker, "due", 1), "at once,");
-    synod(&broker, "produce later --schedule-id cancelled --cancel");
+    assert!(cancel(&broker, "cancelled"));
     broker.restart();
     schedule(&broker, "--schedule-id replaced", "replacement");
     assert_eq!(values(&broker, "due", 2), "at once,replacement,");
@@ -195,7 +201,7 @@ fn retention_stops_at_the_first_pending_record() {
     values(&broker, "due", 2);
     until("retention has run", || partition(&broker)["start_offset"] != 0);
     assert_eq!(partition(&broker)["start_offset"], 1);
-    synod(&broker, "produce later --schedule-id i --cancel");
+    assert!(cancel(&broker, "i"));
     until("retention has gone on", || partition(&broker)["start_offset"] == 4);
 }
 
@@ -220,4 +226,30 @@ fn producers_are_rejected_at_the_memory_limit_until_records_are_gone() {
     assert!(partition(&broker)["schedule"]["pending"].as_u64() < Some(8192));
     synod(&broker, "topic trim later -o end");
     until("a producer is accepted", || write(1000).is_ok());
+}
+
+#[test]
+fn id_is_cancelled_or_replaced_in_the_partition_that_another_client_has_chosen() {
+    let broker = start(&[], "");
+    synod(&broker, "topic add-partitions later --to 8");
+    for partition in 0..8 {
+        let headers = "-H synod-delay=1h -H synod-schedule-id";
+        schedule(&broker, &format!("--partition {partition} {headers}=id{partition}"), "old");
+    }
+    assert!((0..4).all(|it| cancel(&broker, &format!("id{it}"))));
+    (4..8).for_each(|it| schedule(&broker, &format!("--schedule-id id{it}"), "new"));
+    assert_eq!(values(&broker, "due", 4), "new,".repeat(4));
+    let described = || synod(&broker, "topic describe later --json");
+    until("nothing is pending", || described().matches(r#""pending": 0"#).count() == 8);
+    assert!(!cancel(&broker, "id0"));
+}
+
+#[test]
+fn records_that_a_blocked_target_holds_up_follow_a_changed_one() {
+    let broker = start(&[], "-c fence.lock=l");
+    schedule(&broker, "", "held up");
+    until("delivery is blocked", || partition(&broker)["schedule"]["blocked"].is_string());
+    synod(&broker, "topic create other");
+    synod(&broker, "topic alter later --set schedule.target=other");
+    assert_eq!(values(&broker, "other", 1), "held up,");
 }

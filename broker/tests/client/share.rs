@@ -136,7 +136,7 @@ async fn released_records_and_those_held_at_close_are_delivered_again() {
     let second = subscribed(&broker, explicit(&group), &topic).await;
     // Sooner than the lock would expire.
     let rest = second.poll(Duration::from_secs(50)).await.expect("polled");
-    assert_eq!(deliveries(&rest), [(4, 2)]);
+    assert_eq!(deliveries(&rest), [(4, 1)], "closing does not use up a delivery");
     second.acknowledge(&rest[0], Accept).await.expect("confirmed");
     until_no_lag(&broker, &group).await;
 }

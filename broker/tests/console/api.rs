@@ -19,6 +19,7 @@ fn every_operation_succeeds_and_matches_its_description() {
     topics(&api);
     groups(&api, &broker);
     queues(&api, &broker);
+    super::jobs::use_every_operation(&api);
     transactions(&api, &broker);
     mirrors(&api);
     security(&api);

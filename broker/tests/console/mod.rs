@@ -5,6 +5,7 @@ mod api;
 mod browser;
 mod contract;
 mod http;
+mod jobs;
 mod operations;
 mod pages;
 mod records;

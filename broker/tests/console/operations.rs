@@ -88,6 +88,19 @@ fn queues(browser: &Browser, broker: &Broker) {
     letters.has(&[&format!("{ESCAPED} failed job"), "jobs-0 at 0"]);
     browser.confirm(&letters, "queue-redrive", &[], "Records to move 1").has(&["No dead letters"]);
     assert_eq!(printed(broker, &["consume", "jobs", "--exit"]), "failed job\nfailed job\n");
+    let failing_again = || {
+        feed(broker, &["queue", "work", "jobs", "-e", "--", "sh", "-c", "exit 65"], b"");
+        browser.open("dead-letters?id=jobs")
+    };
+    browser
+        .submit(failing_again().has(&["code 65"]), "dead-letter-retry", &[])
+        .has(&["No dead letters"]);
+    browser
+        .confirm(&failing_again(), "dead-letter-discard", &[], "not retried")
+        .has(&["No dead letters"]);
+    feed(broker, &["produce", "jobs"], b"purged\n");
+    browser.confirm(&page, "queue-purge", &[], "queue purge jobs");
+    assert_eq!(printed(broker, &["queue", "work", "jobs", "-e", "--", "cat"]), "");
 
     let page = browser.submit(&browser.open("queues"), "queue-create", &[("id", "idle")]);
     assert!(!browser.confirm(&page, "queue-delete", &[], "queue delete idle").shows("idle idle"));

@@ -18,16 +18,13 @@ use crate::support::wire::{Connection, create_topic_on, fetch_request, topic_nam
 /// Follows the leader hints from the broker at `address` until a leader other than `old` responds.
 fn find_leader(mut address: String, old: &str) -> String {
     until_ok(|| {
-        let mut worker = Worker::new(Connection::open(&address), GROUP, TOPIC);
+        let mut worker = Worker::new(Connection::open(&address), "probe", TOPIC);
         let request = worker.fetch_request(&[]);
-        worker.connection.call(1, &request.with_topics(Vec::new()));
-        // Offsets below the start offset are ignored.
-        let request = worker.ack_request(&[(0, 0, ACCEPT)]);
         let response = worker.connection.call(1, &request);
-        let partition = &response.responses[0].partitions[0];
-        if partition.error_code != NOT_LEADER_OR_FOLLOWER {
+        let mut partitions = response.responses.iter().flat_map(|it| &it.partitions);
+        let Some(partition) = partitions.find(|it| it.error_code == NOT_LEADER_OR_FOLLOWER) else {
             return i16::from(address == old);
-        }
+        };
         let leader = response.node_endpoints.first().map(|leader| {
             assert_eq!(leader.node_id, partition.current_leader.leader_id);
             format!("{}:{}", leader.host, leader.port)
@@ -39,7 +36,7 @@ fn find_leader(mut address: String, old: &str) -> String {
 }
 
 /// Waits until the broker at `address` leads as the only replica. It has led before that, but each
-/// step of a reassignment starts a leader epoch, which takes back the acquired records.
+/// step of a reassignment starts a leader epoch, which fails the waiting fetches.
 fn await_last_step(address: &str) {
     let mut connection = Connection::open(address);
     until_ok(|| {
@@ -54,13 +51,13 @@ fn await_last_step(address: &str) {
 }
 
 #[test]
-fn confirmed_acknowledgements_survive_a_reassignment_and_a_killed_leader() {
+fn locks_and_acknowledgements_survive_a_reassignment_and_a_killed_leader() {
     let args = ["--set=groups.offsets_partitions=1"];
     let (mut brokers, _directory) = start_three(&args, Duration::from_secs(60));
     let [one, two, three] = [1, 2, 3].map(|node| brokers.kafka(node).to_string());
     let connection = &mut Connection::open(&one);
     create_topic_on(connection, TOPIC, 1, &[], &[1]);
-    configure(connection, GROUP, &[]);
+    configure(connection, GROUP, &[("share.record.lock.duration.ms", "43200000")]);
     produce(connection, 0, &["job"; 6]);
     let mut first = Worker::join(&one, GROUP, TOPIC);
     assert_eq!(first.take(500), [(0, 5, 1)]);
@@ -79,9 +76,9 @@ fn confirmed_acknowledgements_survive_a_reassignment_and_a_killed_leader() {
     assert_eq!(find_leader(three.clone(), &one), two);
     await_last_step(&two);
     let mut second = Worker::join(&two, GROUP, TOPIC);
-    // A delivery that the leadership change interrupts is not counted.
-    assert_eq!(second.take(500), [(1, 1, 1), (2, 2, 2), (4, 5, 1)]);
-    assert_eq!(second.ack(&[(2, 2, ACCEPT), (5, 5, ACCEPT)]), 0);
+    assert_eq!(second.take(500), [(2, 2, 2)]);
+    assert_eq!(second.ack(&[(2, 2, ACCEPT)]), 0);
+    assert_eq!(first.ack(&[(5, 5, ACCEPT)]), 0, "the former leader forwards it");
 
     reassign(&[2, 3, 1]);
     until_ok(|| {
@@ -93,5 +90,6 @@ fn confirmed_acknowledgements_survive_a_reassignment_and_a_killed_leader() {
     });
     brokers.kill(2);
     let mut third = Worker::new(Connection::open(&find_leader(three, &two)), GROUP, TOPIC);
-    assert_eq!(third.take(500), [(1, 1, 1), (4, 4, 1)]);
+    until_ok(|| first.ack(&[(4, 4, RELEASE)]));
+    assert_eq!(third.take(500), [(4, 4, 2)]);
 }

@@ -1,16 +1,18 @@
 //! Fetches over several partitions, and the limits on sessions and clients.
 
 use std::collections::BTreeSet;
+use std::time::Instant;
 
 use kafka_protocol::messages::share_fetch_request::{FetchPartition, ForgottenTopic};
 use kafka_protocol::messages::{ShareFetchRequest, ShareFetchResponse};
 
 use super::{GROUP, TOPIC, available, produce, start, worker};
+use crate::support::broker::Broker;
 use crate::support::cli::printed;
 use crate::support::random::seeded_random;
 use crate::support::requests::until_ok;
 use crate::support::share::{ACCEPT, Ack, Worker, acquired};
-use crate::support::wire::Connection;
+use crate::support::wire::{Connection, create_topic};
 
 /// The next fetch of one record from partitions 0 to 3. It waits for the record.
 fn poll_all(worker: &mut Worker) -> ShareFetchRequest {
@@ -131,4 +133,23 @@ fn random_acknowledgements_and_limits_never_end_the_session() {
         assert_eq!((response.error_code, partition.error_code), (0, 0), "{request:?}");
         assert!([0, 42, 121].contains(&partition.acknowledge_error_code), "{request:?}");
     }
+}
+
+#[test]
+fn fetch_at_the_memory_limit_waits_before_it_fails() {
+    let broker = Broker::start_with(&["--set=memory.queues=64KiB"]);
+    create_topic(&mut Connection::open(broker.kafka()), TOPIC, 40, &[]);
+    let mut worker = worker(&broker);
+    // The session keeps only the latest partition, but the others stay loaded.
+    let mut fails = |partition, wait_ms| {
+        worker.partition = partition;
+        let earlier = ForgottenTopic::default().with_topic_id(worker.topic);
+        let earlier = (partition > 0).then(|| earlier.with_partitions(vec![partition - 1]));
+        let request = worker.fetch_request(&[]).with_forgotten_topics_data(Vec::from_iter(earlier));
+        let response = worker.connection.call(1, &request.with_max_wait_ms(wait_ms));
+        response.responses.iter().any(|it| it.partitions[0].error_code != 0)
+    };
+    let (rejected, began) = ((0..40).find(|it| fails(*it, 0)).expect("a limit"), Instant::now());
+    assert!(fails(rejected, 300));
+    assert!(began.elapsed().as_millis() >= 300, "a client would fetch again at once");
 }

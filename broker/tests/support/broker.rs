@@ -1,14 +1,13 @@
 //! A `synod serve` process under test: started on free ports, always stopped.
 
-use std::env;
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc;
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{env, thread};
 
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
@@ -59,6 +58,7 @@ pub(crate) struct Addresses {
     /// `NAME://host:port,…`, where listeners have names.
     listeners: String,
     kv: Option<String>,
+    sqs: Option<String>,
 }
 
 /// How a broker ended that did not become ready.
@@ -171,6 +171,10 @@ impl Broker {
 
     pub(crate) fn kv(&self) -> &str {
         self.addresses.kv.as_deref().expect("a broker with --kv-listen")
+    }
+
+    pub(crate) fn sqs(&self) -> &str {
+        self.addresses.sqs.as_deref().expect("a broker with --sqs-listen")
     }
 
     pub(crate) fn peer(&self) -> &str {
@@ -390,6 +394,7 @@ impl Addresses {
             http: field("http")?,
             listeners: field("listeners").unwrap_or_default(),
             kv: field("kv"),
+            sqs: field("sqs"),
         })
     }
 }

@@ -64,7 +64,10 @@ fn job_operation(route: &jobs::Route) -> Value {
         json!({"name": name, "in": "query", "description": description, "schema": schema(kind)})
     });
     let (description, body) = match route.name {
-        "send" => ("Responds when the job is durable.", json!({"application/octet-stream": {}})),
+        "send" => (
+            "Responds when the job is durable.",
+            json!({"application/octet-stream": {}, "application/json": {"schema": {}}}),
+        ),
         _ => {
             ("The parameters can also be the fields of a JSON object in the body.", content("any"))
         }

@@ -55,7 +55,7 @@ impl Leader {
     fn decide(&mut self) -> bool {
         let proposal = self.service.poll_proposal();
         self.service.log_mut().reads_mut().confirm_now();
-        let Some(proposal) = proposal else { return false };
+        let Some(proposal) = proposal else { return self.service.handle_answered() };
         self.service.handle_decided(proposal.base_offset, &proposal.records).unwrap();
         self.decided.extend(proposal.records);
         true

@@ -130,7 +130,8 @@ fn stored_format_does_not_change() {
         outbox: vec![Delivery { number: 2, topic: [9; 16], partition: 6, records: vec![last] }],
     };
     let bytes = [&[1, 2, 2, 3, 1, 5, 172, 2, 4, 1, 2][..], &[9; 16], &[6, 1, 172, 2, 4]].concat();
-    assert_eq!(progress.encode(), bytes);
+    // Release 0.2.0 neither writes nor reads the rounds at the end.
+    assert_eq!(progress.encode(), [&bytes[..], &[0, 0]].concat());
     assert_eq!(Progress::decode(&bytes), Some(progress));
     assert_eq!(Progress::decode(&[&[2], &bytes[1..]].concat()), None);
 }

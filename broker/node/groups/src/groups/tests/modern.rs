@@ -126,16 +126,14 @@ impl Lab {
 }
 
 #[test]
-fn new_worker_gets_partitions_in_its_first_response_even_if_all_are_taken() {
+fn every_worker_gets_all_partitions_in_its_first_response() {
     let mut lab = Lab::with_topic(2);
     let mut workers = ["a", "b", "c", "d"].map(Client::worker);
     assert_eq!(workers[0].beat(&mut lab), [0, 1]);
     for worker in &mut workers[1..] {
-        assert!(!worker.beat(&mut lab).is_empty());
+        assert_eq!(worker.beat(&mut lab), [0, 1]);
     }
-    let mut owned = workers.each_mut().map(|worker| worker.beat(&mut lab));
-    owned.sort();
-    assert_eq!(owned, [[0], [0], [1], [1]]);
+    assert_eq!(workers.each_mut().map(|worker| worker.beat(&mut lab)), [[0, 1]; 4]);
     assert_eq!(lab.listed(), Some((GroupType::Share, "Stable")));
     workers[1..].iter_mut().for_each(|worker| worker.leave(&mut lab, -1));
     lab.pass(1000);

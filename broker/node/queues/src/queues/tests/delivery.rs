@@ -158,8 +158,10 @@ fn cold_records_are_read_on_another_thread() {
     world.disk.set_resident(false);
     world.is_holding = true;
     let waiting = world.wait("a", exactly(9));
-    assert_eq!(waiting.poll(), None);
-    world.complete_one();
+    for step in ["the read", "the write of the locks"] {
+        assert_eq!(waiting.poll(), None, "before {step}");
+        world.complete_one();
+    }
     assert_eq!(waiting.poll(), Some(vec![0, 1]));
 }
 

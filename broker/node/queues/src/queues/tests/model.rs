@@ -32,6 +32,8 @@ struct Model {
     /// Records that a member has tried to accept; confirmed ends and what they were.
     attempted: BTreeSet<u64>,
     confirmed: BTreeMap<u64, AckKind>,
+    /// Acknowledgements of expired locks. They apply to a new lock of the member's waiting fetch.
+    late: BTreeSet<(&'static str, u64)>,
 }
 
 impl Model {
@@ -46,8 +48,8 @@ impl Model {
         world.is_holding = true;
         world.value_size = random.pick(&[8, 400]);
         world.codec = random.pick(&[Compression::None, Compression::Lz4]);
-        let (keys, fetches, holders, acks, attempted, confirmed) = Default::default();
-        Model { world, random, keys, fetches, holders, acks, attempted, confirmed }
+        let (keys, fetches, holders, acks, attempted, confirmed, late) = Default::default();
+        Model { world, random, keys, fetches, holders, acks, attempted, confirmed, late }
     }
 
     fn act(&mut self) {
@@ -99,6 +101,7 @@ impl Model {
         let is_exact = self.random.chance(50);
         let limits = FetchLimits { is_exact, ..exactly(1 + self.random.below(6)) };
         if self.fetches.iter().all(|(waiter, ..)| *waiter != member) {
+            self.late.retain(|it| it.0 != member);
             self.fetches.push((member, self.world.now.mono_ms, self.world.wait(member, limits)));
         }
     }
@@ -114,6 +117,8 @@ impl Model {
         let response = self.world.begin_acks(member, acks(&[offset], kind));
         if self.world.now.mono_ms < until_ms {
             self.acks.push((offset, kind, response));
+        } else {
+            self.late.insert((member, offset));
         }
     }
 
@@ -147,6 +152,9 @@ impl Model {
             match waiting.response.try_recv().map(first) {
                 Ok(Ok(acquired)) => {
                     for offset in offsets_of(&acquired) {
+                        if self.late.contains(&(member, offset)) {
+                            continue;
+                        }
                         self.check_delivery(offset);
                         self.holders.insert(offset, (member, from_ms + LOCK_MS));
                     }

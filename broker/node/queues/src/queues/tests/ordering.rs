@@ -13,8 +13,10 @@ fn next_record_of_a_key_waits_until_the_end_of_its_predecessor_is_durable() {
     world.is_holding = true;
     world.begin_acks("x", acks(&[0], Accept));
     let waiting = world.wait("y", exactly(9));
-    assert_eq!(waiting.poll(), None);
-    world.complete_one();
+    for write in ["the acknowledgement", "the lock"] {
+        assert_eq!(waiting.poll(), None, "before {write} is stored");
+        world.complete_one();
+    }
     assert_eq!(waiting.poll(), Some(vec![1]));
 }
 
@@ -40,7 +42,10 @@ fn leader_that_has_not_compacted_yet_does_not_go_back_to_a_skipped_record() {
         }
         let mut second = world(true, Some(&first));
         assert_eq!(second.fetch("x", 9), [1]);
-        assert_eq!(world(false, Some(&second)).fetch("x", 9), [1]);
+        let mut third = world(false, Some(&second));
+        let waiting = third.wait("x", exactly(9));
+        third.pass(5000);
+        assert_eq!(waiting.poll(), Some(vec![1]));
     }
 }
 
