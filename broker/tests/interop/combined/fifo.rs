@@ -79,7 +79,10 @@ impl Client {
     fn send(mut self) -> u64 {
         let attributes = json!({"FifoQueue": "true", "ContentBasedDeduplication": "true"});
         self.call("CreateQueue", json!({"QueueName": NAME, "Attributes": attributes}));
-        let message = |n: u64| json!({"MessageBody": n.to_string(), "MessageGroupId": (n % GROUPS).to_string()});
+        let message = |n: u64| {
+            let group = (n % GROUPS).to_string();
+            json!({"MessageBody": n.to_string(), "MessageGroupId": group})
+        };
         (0..).map_while(|number| self.call("SendMessage", message(number))).count() as u64
     }
 
