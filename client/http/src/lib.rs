@@ -74,6 +74,16 @@ impl Client {
 
     /// Sends one request. It follows no redirect, so credentials reach only this URL.
     pub async fn get(&self, url: &Uri, authorization: Option<&str>) -> Result<Response<Incoming>> {
+        self.call(url, authorization, None).await
+    }
+
+    /// As [`Client::get`], or a POST if there is an encoded form.
+    pub async fn call(
+        &self,
+        url: &Uri,
+        authorization: Option<&str>,
+        form: Option<String>,
+    ) -> Result<Response<Incoming>> {
         let (host, port) = address(url)?;
         let tls = match is_https(url) {
             true => Some((TlsConnector::from(self.tls.clone()?), host.to_owned().try_into()?)),
@@ -94,6 +104,12 @@ impl Client {
         request.headers_mut().insert(header::CONNECTION, "close".parse()?);
         if let Some(authorization) = authorization {
             request.headers_mut().insert(header::AUTHORIZATION, authorization.parse()?);
+        }
+        if let Some(form) = form {
+            (*request.method_mut(), *request.body_mut()) = (Method::POST, form);
+            request
+                .headers_mut()
+                .insert(header::CONTENT_TYPE, "application/x-www-form-urlencoded".parse()?);
         }
         let stream = match tls {
             None => Stream::Left(tcp),

@@ -4,6 +4,7 @@
 pub(crate) mod admin_args;
 pub(crate) mod connect;
 pub(crate) mod http;
+mod oauth;
 pub(crate) mod profiles;
 mod properties;
 pub(crate) mod settings;
@@ -13,12 +14,12 @@ use std::sync::{Arc, OnceLock};
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
-use synod_client_core::{ClientConfig, Cluster, Error};
-
-use crate::terminal::output::{Failure, complain};
 use connect::{BROKERS, Connect, with_port};
 use profiles::Profiles;
 use settings::{Settings, Source, variable};
+use synod_client_core::{ClientConfig, Cluster, Error};
+
+use crate::terminal::output::{Failure, complain};
 
 /// Options for a cluster with TLS or SASL. They go with [`Connect`], and are flattened before it.
 #[derive(Debug, Clone, Default, Args)]

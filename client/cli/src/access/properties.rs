@@ -4,13 +4,15 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use hyper::Uri;
 use synod_wire::security::{Mechanism, Protocol};
 
+use super::oauth::TokenEndpoint;
 use super::settings::{Settings, Source};
 use crate::files::properties::{read_properties, unescaped};
 
 /// Only librdkafka has these, and to it a backslash is a character like any other.
-const VERBATIM: [&str; 2] = ["sasl.username", "sasl.password"];
+const VERBATIM: [&str; 3] = ["sasl.username", "sasl.password", "sasl.oauthbearer.client.secret"];
 
 pub(super) fn settings(file: &[u8]) -> Result<Settings, String> {
     let entries = read_properties(file, &VERBATIM)?.into_iter();
@@ -64,18 +66,53 @@ impl Properties {
         settings.any_host_name = check.is_some_and(|check| check.is_empty() || check == "none");
     }
 
+    fn token_endpoint(
+        &self,
+        url: &str,
+        mut login: BTreeMap<String, String>,
+    ) -> Result<TokenEndpoint, String> {
+        if self.0.contains_key("sasl.oauthbearer.extensions")
+            || login.keys().any(|it| it.starts_with("extension_"))
+        {
+            return Err(
+                "OAUTHBEARER extensions are not supported; use an API key with PLAIN".into()
+            );
+        }
+        let url =
+            url.parse::<Uri>().ok().filter(|it| matches!(it.scheme_str(), Some("http" | "https")));
+        let url =
+            url.ok_or("sasl.oauthbearer.token.endpoint.url must be an https:, http: or file: URL")?;
+        let mut credential = |name: &str, option: &str| {
+            let keys =
+                ["", "client.credentials."].map(|it| format!("sasl.oauthbearer.{it}client.{name}"));
+            let value = self.first(&[&keys[0], &keys[1]]).or(login.remove(option));
+            value.ok_or_else(|| format!("a token endpoint needs {}", keys[0]))
+        };
+        let credentials = [credential("id", "clientId")?, credential("secret", "clientSecret")?];
+        let ca = self.first(&["https.ca.location"]).or(login.remove("ssl.truststore.location"));
+        Ok(TokenEndpoint {
+            url,
+            credentials: Source::Text(credentials.join(":")),
+            scope: self.first(&["sasl.oauthbearer.scope"]).or(login.remove("scope")),
+            ca: ca.filter(|path| path != "probe").map(Source::from),
+        })
+    }
+
     fn read_sasl(&self, settings: &mut Settings) -> Result<(), String> {
         let mechanism = self.first(&["sasl.mechanism", "sasl.mechanisms"]).unwrap_or_default();
         let mechanism: Mechanism =
             mechanism.parse().map_err(|why| format!("sasl.mechanism: {why}"))?;
         settings.mechanism = Some(mechanism.to_string());
+        let mut login = options(&self.first(&["sasl.jaas.config"]).unwrap_or_default())
+            .ok_or("sasl.jaas.config: write its options as name=\"value\", in plain quotes")?;
         if mechanism == Mechanism::OAuthBearer {
             let url = self.first(&["sasl.oauthbearer.token.endpoint.url"]).unwrap_or_default();
             settings.token_file = url.strip_prefix("file:").map(PathBuf::from);
+            if settings.token_file.is_none() && !url.is_empty() {
+                settings.token_endpoint = Some(self.token_endpoint(&url, login)?);
+            }
             return Ok(());
         }
-        let mut login = options(&self.first(&["sasl.jaas.config"]).unwrap_or_default())
-            .ok_or("sasl.jaas.config: write its options as name=\"value\", in plain quotes")?;
         settings.user = login.remove("username").or(self.first(&["sasl.username"]));
         let password = login.remove("password").or(self.first(&["sasl.password"]));
         settings.password_file = password.map(Source::Text);

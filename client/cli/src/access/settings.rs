@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use synod_client_core::security::{Mechanism, Sasl, ScramMechanism, Tls, pem};
 use synod_security::encoding::text_of_file;
 
+use super::oauth::TokenEndpoint;
 use crate::terminal::prompt;
 
 /// No file of settings or certificates is larger; a device that was named by accident has no end.
@@ -59,6 +60,9 @@ pub(crate) struct Settings {
     /// authentication [env: SYNOD_CLIENT_TOKEN_FILE]
     #[arg(long, value_name = "FILE", conflicts_with = "user", help_heading = "Security")]
     pub(super) token_file: Option<PathBuf>,
+    #[arg(skip)]
+    #[serde(skip)]
+    pub(super) token_endpoint: Option<TokenEndpoint>,
 }
 
 const PATH: clap::ValueHint = clap::ValueHint::FilePath;
@@ -87,10 +91,13 @@ impl Settings {
 
     /// These settings, with what they lack from `lower`: but never somebody else's secret.
     pub(crate) fn over(self, mut lower: Self) -> Self {
-        if self.token_file.is_some() {
+        if self.token_file.is_some() || self.token_endpoint.is_some() {
+            (lower.token_file, lower.token_endpoint) = (None, None);
             (lower.user, lower.password_file, lower.mechanism) = (None, None, None);
         }
-        if self.user.is_some() && lower.token_file.take().is_some() {
+        if self.user.is_some()
+            && (lower.token_file.take().is_some() || lower.token_endpoint.take().is_some())
+        {
             lower.mechanism = None;
         }
         if self.user.is_some() && lower.user.is_some() && self.user != lower.user {
@@ -110,13 +117,18 @@ impl Settings {
             password_file: self.password_file.or(lower.password_file),
             mechanism: self.mechanism.or(lower.mechanism),
             token_file: self.token_file.or(lower.token_file),
+            token_endpoint: self.token_endpoint.or(lower.token_endpoint),
         }
     }
 
     /// With relative paths taken from this directory.
     pub(crate) fn within(mut self, directory: &Path) -> Self {
-        let Self { tls_authority, tls_certificate, tls_key, password_file, .. } = &mut self;
-        for source in [tls_authority, tls_certificate, tls_key, password_file] {
+        let Self { tls_authority, tls_certificate, tls_key, password_file, token_endpoint, .. } =
+            &mut self;
+        let endpoint_ca = token_endpoint.as_mut().map(|it| &mut it.ca);
+        for source in
+            [tls_authority, tls_certificate, tls_key, password_file].into_iter().chain(endpoint_ca)
+        {
             if let Some(Source::File(path)) = source {
                 *path = directory.join(&path);
             }
@@ -170,7 +182,7 @@ impl Settings {
             (None, Some(_), Some(_)) => return Err("specify a user or a token, not both".into()),
             (None | Some(Mechanism::OAuthBearer), _, Some(path)) => Sasl::token_file(path),
             (Some(it @ Mechanism::OAuthBearer), ..) => {
-                return Err(format!("{it} needs --token-file"));
+                self.token_endpoint.as_ref().ok_or(format!("{it} needs --token-file"))?.sasl()
             }
             (Some(it), None, _) => return Err(format!("{it} needs a user (--user)")),
             (Some(Mechanism::Plain), Some(user), _) => Sasl::plain(user, password(user)?),
