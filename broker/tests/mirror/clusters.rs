@@ -67,3 +67,20 @@ fn two_clusters_fail_over_and_back() {
     assert_eq!((b.records("orders").len(), b.records("orders")), (1800, a.records("orders")));
     a.run("mirror status");
 }
+
+#[test]
+#[ignore = "slow"]
+fn copying_continues_at_the_successor_of_a_silent_leader() {
+    let ((east, _files), (_target, new)) = (start_three(&SMALL, WAIT_TIMEOUT), super::start(&[]));
+    let old = Cli(east.kafka(2).to_string());
+    old.run("topic create t -p 1");
+    old.run("topic reassign t --to 1,2,3 --wait=60");
+    old.until("topic describe t --json", r#""leader": 1"#);
+    new.run(&format!("mirror create old --source {}", east.bootstrap().join(",")));
+    new.catch_up();
+    east.pause(1);
+    let began = std::time::Instant::now();
+    old.feed("produce t", "after");
+    new.until("consume t --exit", "after");
+    assert!(began.elapsed().as_secs() < 29, "the fetch has waited for its timeout of 30 s");
+}

@@ -1,5 +1,6 @@
 //! Fetches from one broker of a source, with one request in flight.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +9,7 @@ use synod_client::Connection;
 use synod_mirror::Fault;
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::UnboundedReceiver;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Key;
 use super::session::{Fetch, Session};
@@ -16,8 +17,8 @@ use super::throttle::Throttle;
 use crate::host::FETCHED_SIZE;
 use crate::link::{Link, fault};
 
-/// The first version with topic ids, by which a source rejects fetches for a re-created topic.
-const FETCH_VERSION: i16 = 13;
+/// While a response is late, the source's leaders are looked up this often.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a fetch waits for the partitions that are still appending their last response.
 const GATHER: Duration = Duration::from_millis(20);
@@ -46,6 +47,27 @@ impl Fetcher {
         }
     }
 
+    /// Returns when a partition of the session has a newer leader. A short timeout would instead
+    /// end the large responses on a slow network.
+    async fn until_replaced(&self, session: &Session) {
+        loop {
+            sleep(PROBE_INTERVAL).await;
+            let epochs = BTreeMap::from_iter(
+                session.epochs().map(|(at, it)| ((&*at.0, at.1.cast_signed()), it)),
+            );
+            let mut topics = Vec::from_iter(epochs.keys().map(|(topic, _)| *topic));
+            topics.dedup();
+            for topic in self.link.describe(&topics).await.into_iter().flat_map(|it| it.topics) {
+                let known = |index| epochs.get(&(topic.name.as_deref()?, index)).copied();
+                if topic.partitions.iter().any(|it| {
+                    known(it.partition_index).is_some_and(|epoch| epoch < it.leader_epoch)
+                }) {
+                    return;
+                }
+            }
+        }
+    }
+
     async fn serve(
         &self,
         connection: &Connection,
@@ -69,7 +91,14 @@ impl Fetcher {
             take(session, fetches);
             let sent = Instant::now();
             let request = session.request(size, sent);
-            let response = connection.send_up_to(FETCH_VERSION, &request).await.map_err(fault)?;
+            let response = tokio::select! {
+                response = connection.send_up_to(session.version(), &request) => {
+                    response.map_err(fault)?
+                }
+                () = self.until_replaced(session) => {
+                    return Err(Fault::passing("the source's leader has stopped responding"));
+                }
+            };
             let partitions = response.responses.iter().flat_map(|it| &it.partitions);
             let size: usize = partitions.map(|it| it.records.size()).sum();
             self.throttle.charge(size);

@@ -24,6 +24,10 @@ use super::Task;
 use super::host::Host;
 use super::link::Link;
 
+/// How long the source may take to read records that it has. Kafka up to 3.7 cancels a read from
+/// tiered storage when the fetch's wait ends.
+pub(super) const BACKLOG_WAIT_MS: i32 = 15_000;
+
 /// Most partitions that are located together.
 const LOCATE_COUNT: usize = 2000;
 

@@ -14,7 +14,7 @@ use synod_wire::messages::fetch::{
 use synod_wire::{ErrorCode, Uuid};
 use tokio::time::Instant;
 
-use super::{Key, check};
+use super::{BACKLOG_WAIT_MS, Key, check};
 
 /// How long the source holds a fetch that finds no records.
 const WAIT_MS: i32 = 200;
@@ -77,12 +77,27 @@ impl Session {
 
     /// Whether waiting for more fetches is useless: all are here, or one will find records.
     pub(super) fn is_ready(&self) -> bool {
+        self.is_behind() || (self.is_complete() && self.has_fetches())
+    }
+
+    fn is_behind(&self) -> bool {
         let is_behind = |it: &Partition| {
             it.fetch
                 .as_ref()
                 .is_some_and(|fetch| it.bounds.is_some_and(|(_, end)| end > fetch.offset))
         };
-        self.partitions.values().any(is_behind) || (self.is_complete() && self.has_fetches())
+        self.partitions.values().any(is_behind)
+    }
+
+    /// Version 13 has topic ids, by which a source rejects fetches for a topic that was created
+    /// again. A source with an old `inter.broker.protocol.version` offers it, but has no ids.
+    pub(super) fn version(&self) -> i16 {
+        if self.names.contains_key(&[0; 16]) { 12 } else { 13 }
+    }
+
+    /// The partitions of the last request, with their leader epochs.
+    pub(super) fn epochs(&self) -> impl Iterator<Item = (&Key, i32)> {
+        self.partitions.iter().filter_map(|(key, it)| Some((key, it.told?.1)))
     }
 
     fn is_complete(&self) -> bool {
@@ -112,8 +127,12 @@ impl Session {
             (it.told, it.is_consumed) = (wanted.or(kept), false);
             !is_gone
         });
-        // A waiting request would hold up the partitions that are about to fetch again.
-        request.max_wait_ms = if self.is_complete() { WAIT_MS } else { 0 };
+        request.max_wait_ms = match self.is_complete() {
+            _ if self.is_behind() => BACKLOG_WAIT_MS,
+            true => WAIT_MS,
+            // A waiting request would hold up the partitions that are about to fetch again.
+            false => 0,
+        };
         request
     }
 

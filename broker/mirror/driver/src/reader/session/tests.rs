@@ -80,3 +80,29 @@ fn a_source_without_sessions_is_told_all_partitions_each_time() {
         respond(&mut session, 0, &[(0, 0)], (now, now));
     }
 }
+
+#[test]
+fn source_that_returns_none_of_its_records_gets_time_to_read_them() {
+    let (mut session, now) = (Session::default(), Instant::now());
+    let _waiting = add(&mut session, 0, 0, now);
+    assert_eq!(session.request(1000, now).max_wait_ms, WAIT_MS);
+    let partitions = vec![PartitionData { high_watermark: 9, ..PartitionData::default() }];
+    let topic = FetchableTopicResponse { topic_id: Uuid(ID), partitions, ..Default::default() };
+    let response = FetchResponse { responses: vec![topic], ..Default::default() };
+    session.handle_response(response, &(Arc::new(()) as _), (now, now)).unwrap();
+    assert_eq!(session.request(1000, now).max_wait_ms, BACKLOG_WAIT_MS);
+}
+
+#[test]
+fn topic_without_an_id_is_fetched_by_name() {
+    let (mut session, now) = (Session::default(), Instant::now());
+    let _waiting = add(&mut session, 0, 0, now);
+    assert_eq!(session.version(), 13);
+    let topic_id = TopicId::of(synod_log::key::PartitionKey { topic: [0; 16], partition: 0 });
+    session.add(
+        ("old".into(), 0),
+        Fetch { topic_id, leader_epoch: 0, offset: 0, reply: Reply::new(drop) },
+        now,
+    );
+    assert_eq!(session.version(), 12);
+}
