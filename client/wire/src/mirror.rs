@@ -19,6 +19,21 @@ pub enum MirrorCommand {
     ImportUsers(Vec<(String, ScramCredential)>),
 }
 
+/// What a mirror reads from a Synod source besides Kafka's API. It is not a stable interface.
+#[doc(hidden)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SourceQuery {
+    /// A share group's state of each partition.
+    QueueStates { group: String, topic: String },
+    /// Whether delivery is paused, and the progress of each partition.
+    ScheduleStates { topic: String },
+    /// For each partition of a promoted topic: the last leader epoch that it has copied.
+    CopiedEpochs { topic: String },
+    /// The setting `acl.allow_if_no_acl_found`.
+    AllowsWithoutAcl,
+}
+
 /// What a mirror copies, and from where.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -27,9 +42,10 @@ pub struct MirrorSettings {
     pub source: Vec<String>,
     /// The name of a properties file in each broker's `mirror_credentials_dir`.
     pub credentials: Option<String>,
-    /// A regular expression for whole topic names. `None`: all that do not begin with `__`.
+    /// Comma-separated regular expressions for whole topic names; one that begins with `!`
+    /// excludes. `None`: all that do not begin with `__`.
     pub topics: Option<String>,
-    /// A regular expression for whole group ids. `None`: all.
+    /// The same for group ids. `None`: all.
     pub groups: Option<String>,
     /// Whether ACLs are not copied.
     pub skip_acls: bool,
@@ -204,6 +220,13 @@ pub struct MirrorLag {
     pub shrinking_bytes_per_second: i64,
 }
 
+impl MirrorLag {
+    /// `None` while no record is copied from which the size could be estimated.
+    pub fn known_bytes(&self) -> Option<u64> {
+        (self.bytes > 0 || self.records == 0).then_some(self.bytes)
+    }
+}
+
 impl std::iter::Sum for MirrorLag {
     fn sum<I: Iterator<Item = Self>>(parts: I) -> Self {
         parts.fold(Self::default(), |sum, it| Self {
@@ -215,4 +238,26 @@ impl std::iter::Sum for MirrorLag {
                 .saturating_add(it.shrinking_bytes_per_second),
         })
     }
+}
+
+/// Splits a list of regular expressions at the commas that are not escaped or within brackets.
+///
+/// ```
+/// assert!(synod_wire::mirror::split_patterns("a{1,2}, !b").eq(["a{1,2}", "!b"]));
+/// ```
+pub fn split_patterns(list: &str) -> impl Iterator<Item = &str> {
+    let (mut depth, mut is_in_class, mut is_escaped) = (0, false, false);
+    let is_separator = move |character| {
+        match character {
+            _ if is_escaped => is_escaped = false,
+            '\\' => is_escaped = true,
+            '[' | ']' => is_in_class = character == '[',
+            _ if is_in_class => {}
+            '(' | '{' => depth += 1,
+            ')' | '}' => depth -= 1,
+            _ => return character == ',' && depth == 0,
+        }
+        false
+    };
+    list.split(is_separator).map(str::trim)
 }

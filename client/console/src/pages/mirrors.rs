@@ -28,7 +28,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
             Cell::text(source(it)),
             Cell::markup(mirror_state(it)),
             Cell::number(it.topics.len() as i64),
-            Cell::bytes(signed(it.lag.bytes)),
+            Cell::bytes(it.lag.known_bytes().and_then(signed)),
             duration_cell(signed(it.lag.ms)),
         ]
     });
@@ -72,7 +72,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
             Cell::markup(topic_state(it)),
             Cell::number(it.partitions.len() as i64),
             Cell::number(signed(it.lag.records)),
-            Cell::bytes(signed(it.lag.bytes)),
+            Cell::bytes(it.lag.known_bytes().and_then(signed)),
             duration_cell(signed(it.lag.ms)),
         ]
     });
@@ -90,7 +90,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
         }
         (ui::stats(&[
             ("Topics", count(Some(topics.len() as i64))),
-            ("Lag", html! { (bytes(lag.bytes)) }),
+            ("Lag", html! { (lag.known_bytes().map_or("unknown".into(), bytes)) }),
             ("Lag in time", duration(signed(lag.ms))),
             ("Copying", html! { (bytes(lag.bytes_per_second)) "/s" }),
             ("Time left", duration(left_ms)),

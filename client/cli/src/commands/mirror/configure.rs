@@ -2,7 +2,7 @@
 
 use clap::Args;
 use serde_json::json;
-use synod_wire::mirror::{MirrorOperation, MirrorSettings, MirrorState};
+use synod_wire::mirror::{MirrorOperation, MirrorSettings, MirrorState, split_patterns};
 use synod_wire::security::Escaped;
 use synod_wire::size::parse_size;
 
@@ -20,10 +20,15 @@ struct SettingsArgs {
     /// reads it from its mirror_credentials_dir
     #[arg(long, value_name = "NAME")]
     credentials: Option<String>,
-    /// Copy the topics whose whole names match [default: all except internal topics]
+    /// Copy the topics whose whole names match one of these comma-separated expressions [default:
+    /// all that do not begin with __]
     #[arg(long, value_name = "REGEX")]
     topics: Option<String>,
-    /// Copy the offsets of the groups whose whole ids match [default: all]
+    /// Leave out the topics that match. Those that are copied already stay until you delete them
+    #[arg(long, value_name = "REGEX")]
+    exclude_topics: Option<String>,
+    /// Copy the groups and queues whose whole ids match one of these comma-separated expressions.
+    /// One that begins with ! excludes [default: all]
     #[arg(long, value_name = "REGEX")]
     groups: Option<String>,
     /// Most bytes per second that all brokers together fetch, such as 50MiB; 0 for no limit
@@ -54,6 +59,22 @@ fn rate(text: &str) -> Result<u64, &'static str> {
     parse_size(text.trim_end_matches("/s")).or(Err("expected a size such as 500KB or 50MiB"))
 }
 
+/// Each of the two options replaces only its own part of the list.
+fn topic_list(
+    included: Option<String>,
+    excluded: Option<String>,
+    old: Option<String>,
+) -> Option<String> {
+    let items = |list: &Option<String>| {
+        let items = list.iter().flat_map(|it| split_patterns(it));
+        Vec::from_iter(items.filter(|it| !it.is_empty()).map(str::to_owned))
+    };
+    let mut kept = items(&old);
+    kept.retain(|it| if it.starts_with('!') { excluded.is_none() } else { included.is_none() });
+    kept.extend(items(&excluded).iter().map(|it| format!("!{it}")));
+    Some([items(&included), kept].concat().join(",")).filter(|it| !it.is_empty())
+}
+
 impl SettingsArgs {
     /// An empty text resets a setting.
     fn over(self, source: &[String], old: MirrorSettings) -> MirrorSettings {
@@ -62,7 +83,7 @@ impl SettingsArgs {
         MirrorSettings {
             source: if source.is_empty() { old.source } else { source },
             credentials: text(self.credentials, old.credentials),
-            topics: text(self.topics, old.topics),
+            topics: topic_list(self.topics, self.exclude_topics, old.topics),
             groups: text(self.groups, old.groups),
             skip_acls: self.skip_acls.unwrap_or(old.skip_acls),
             skip_quotas: self.skip_quotas.unwrap_or(old.skip_quotas),

@@ -5,6 +5,7 @@
 //! idempotent, so nothing is repeated: a later run first compares what an earlier one has written.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
@@ -16,10 +17,11 @@ use synod_client_core::producer::{Delivery, Producer, ProducerConfig, ProducerRe
 use synod_wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
-use synod_wire::mirror::{MirrorState, MirroredTopicStatus};
+use synod_wire::mirror::{MirrorState, MirrorStatus, MirroredTopicStatus};
 
 use super::compare::Comparer;
 use super::source::{Both, BothArgs, Reader, bounds};
+use super::status::{is_scanned, wait};
 use crate::records::input::MAX_RECORD_SIZE;
 use crate::terminal::amounts::counted;
 use crate::terminal::output::{Failure, all_well, print};
@@ -53,7 +55,7 @@ struct Copied {
 }
 
 pub(super) async fn run(CopyBackArgs { yes, both: args }: CopyBackArgs) -> Result<(), Failure> {
-    let both = &args.connect().await?;
+    let both = &args.connect(&[]).await?;
     if both.source.mirrors().await.is_ok() {
         let advice = "run `synod mirror create NAME --reverse` on it instead";
         return Err(Failure::usage(format!("the source is a Synod cluster; {advice}")));
@@ -74,15 +76,19 @@ pub(super) async fn run(CopyBackArgs { yes, both: args }: CopyBackArgs) -> Resul
         ends: BTreeMap::new(),
         copied: Copied::default(),
     };
-    for topic in &both.mirror.topics {
+    for topic in &topics(both, &args.topics, &mut copier.copied.errors).await? {
         if let Err(Failure::Failed(reason) | Failure::Usage(reason)) =
             copier.copy_topic(topic).await
         {
             copier.copied.errors.push(format!("topic {}: {reason}", topic.name));
         }
     }
-    for group in both.local.groups().await?.iter().filter(|it| it.protocol_type != "share") {
-        if let Err(error) = copier.copy_group(&group.id).await {
+    for group in both.local.groups().await? {
+        let copied = match &*group.protocol_type {
+            "share" => copier.copy_queue(&group.id).await,
+            _ => copier.copy_group(&group.id).await,
+        };
+        if let Err(error) = copied {
             copier.copied.errors.push(format!("cannot copy the offsets of {}: {error}", group.id));
         }
     }
@@ -92,6 +98,42 @@ pub(super) async fn run(CopyBackArgs { yes, both: args }: CopyBackArgs) -> Resul
         print(&format!("copied {records} and the offsets of {groups}; padded {padded}\n"))
     })?;
     all_well(&copier.copied.errors)
+}
+
+/// The named topics, or else all of the mirror. One that a deleted mirror has promoted must be
+/// named, and is compared with the source from its start.
+async fn topics(
+    both: &Both,
+    named: &[String],
+    errors: &mut Vec<String>,
+) -> Result<Vec<MirroredTopicStatus>, Failure> {
+    let is_known = |it: &MirrorStatus, _| is_scanned(it) || it.paused;
+    let (mirror, scanned) =
+        wait(&both.local, (&both.mirror.name, &[]), Duration::from_secs(60), is_known).await?;
+    if named.is_empty() {
+        scanned?;
+        let left_out =
+            mirror.problems.iter().filter_map(|it| it.strip_prefix("topic ")?.split_once(": "));
+        let left_out = left_out.filter(|(name, _)| mirror.topics.iter().all(|it| it.name != *name));
+        errors.extend(left_out.map(|(name, _)| {
+            format!("topic {name} is not of this mirror; name it to copy it back")
+        }));
+        errors.extend(mirror.topics.is_empty().then(|| "the mirror has no topics".into()));
+        return Ok(mirror.topics);
+    }
+    let mut topics = Vec::new();
+    for name in named {
+        topics.push(match mirror.topics.iter().find(|it| it.name == *name) {
+            Some(topic) => topic.clone(),
+            None => MirroredTopicStatus {
+                name: name.clone(),
+                source_topic_id: both.source.cluster().refresh_topic(name).await?.id.to_string(),
+                state: MirrorState::Promoted,
+                ..Default::default()
+            },
+        });
+    }
+    Ok(topics)
 }
 
 struct Copier<'a> {
@@ -235,6 +277,28 @@ impl Copier<'_> {
             bounds(&self.both.source, std::slice::from_ref(partition), Isolation::ReadUncommitted)
                 .await;
         ends.into_values().try_for_each(|range| expect(partition, to, Some(range?.end)))
+    }
+
+    /// Moves a share group's start offsets forward at the source.
+    async fn copy_queue(&mut self, group: &str) -> Result<(), Error> {
+        let mut ahead = BTreeMap::new();
+        for (partition, own) in self.both.local.share_group_offsets(group).await? {
+            if let Some(&end) = self.ends.get(&partition) {
+                ahead.extend(own?.start_offset.map(|start| (partition, start.min(end))));
+            }
+        }
+        if !ahead.is_empty() {
+            let known = self.both.source.share_group_offsets(group).await?;
+            ahead.retain(|at, start| {
+                known.get(at).and_then(|it| it.as_ref().ok()?.start_offset) < Some(*start)
+            });
+        }
+        if !ahead.is_empty() {
+            let outcomes = self.both.source.alter_share_group_offsets(group, &ahead).await?;
+            outcomes.into_values().collect::<Result<(), _>>()?;
+            self.copied.groups += 1;
+        }
+        Ok(())
     }
 
     /// Moves a group forward at the source, without leader epochs, which differ between clusters.

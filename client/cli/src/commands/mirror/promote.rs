@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use synod_client_core::admin::Admin;
 use synod_wire::mirror::{MirrorOperation, MirrorState, MirrorStatus};
 
-use super::status::{find, print_notes, wait};
+use super::status::{find, is_scanned, print_notes, wait};
 use crate::access::admin_args::AdminArgs;
 use crate::access::connect::parse_timeout;
 use crate::terminal::amounts::counted;
@@ -36,11 +36,21 @@ pub struct PromoteArgs {
 impl PromoteArgs {
     /// Connects, and asks for the confirmation of a text about the topics that are not promoted.
     async fn start(
-        &self,
+        &mut self,
         operation: fn(Vec<String>) -> MirrorOperation,
         consequence: impl FnOnce(String, &MirrorStatus) -> String,
     ) -> Result<Admin, Failure> {
         let admin = self.admin.admin().await?;
+        // In `--wait 60`, the parser takes the time for a topic.
+        if self.wait == Some(Duration::from_secs(86_400)) {
+            let known = find(&admin, &self.name, &[]).await?.topics;
+            let time = |it: &String| {
+                parse_timeout(it).ok().filter(|_| known.iter().all(|topic| topic.name != *it))
+            };
+            if let Some(at) = self.topics.iter().position(|it| time(it).is_some()) {
+                self.wait = time(&self.topics.remove(at));
+            }
+        }
         let mirror = find(&admin, &self.name, &self.topics).await?;
         let count = mirror.topics.iter().filter(|it| it.state != MirrorState::Promoted).count();
         confirm(self.yes, &consequence(counted(count, "topic"), &mirror))?;
@@ -57,11 +67,15 @@ impl PromoteArgs {
         &self,
         admin: &Admin,
         limit: Option<Duration>,
+        can_report: fn(&MirrorStatus) -> bool,
         report: fn(&MirrorStatus) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         let (name, topics) = (self.name.as_str(), self.topics.as_slice());
         let (mirror, outcome) = match limit {
-            Some(limit) => wait(admin, (name, topics), limit, |it, _| self.is_done(it)).await?,
+            Some(limit) => {
+                wait(admin, (name, topics), limit, |it, _| self.is_done(it) && can_report(it))
+                    .await?
+            }
             None => (find(admin, name, topics).await?, Ok(())),
         };
         self.admin.show(&mirror, |mirror| match self.is_done(mirror) {
@@ -73,7 +87,7 @@ impl PromoteArgs {
     }
 }
 
-pub(super) async fn promote(args: PromoteArgs) -> Result<(), Failure> {
+pub(super) async fn promote(mut args: PromoteArgs) -> Result<(), Failure> {
     let consequence = |topics, _: &MirrorStatus| {
         format!("This ends the copying of {topics} once the source's producers have stopped.")
     };
@@ -83,11 +97,11 @@ pub(super) async fn promote(args: PromoteArgs) -> Result<(), Failure> {
         print(&format!("promoted {topics}; restart their clients on this cluster\n"))?;
         print_notes(mirror)
     };
-    args.finish(&admin, args.wait, report).await
+    args.finish(&admin, args.wait, is_scanned, report).await
 }
 
 /// It always waits, because what was lost is known only at the end.
-pub(super) async fn fail_over(args: PromoteArgs) -> Result<(), Failure> {
+pub(super) async fn fail_over(mut args: PromoteArgs) -> Result<(), Failure> {
     let consequence = |topics, mirror: &MirrorStatus| {
         format!(
             "This ends the copying of {topics} now, and aborts their open transactions. They will \
@@ -97,7 +111,7 @@ pub(super) async fn fail_over(args: PromoteArgs) -> Result<(), Failure> {
         )
     };
     let admin = args.start(MirrorOperation::Failover, consequence).await?;
-    args.finish(&admin, args.wait.or(Some(Duration::from_secs(50))), print_losses).await
+    args.finish(&admin, args.wait.or(Some(Duration::from_secs(50))), |_| true, print_losses).await
 }
 
 fn print_losses(mirror: &MirrorStatus) -> Result<(), Failure> {

@@ -24,7 +24,7 @@ pub(super) struct BothArgs {
     /// Name of the mirror
     name: String,
     /// Topics of the mirror [default: all]
-    topics: Vec<String>,
+    pub(super) topics: Vec<String>,
     /// Bootstrap brokers of the source, if this machine needs other addresses than the mirror's
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     source: Vec<String>,
@@ -43,9 +43,10 @@ pub(super) struct Both {
 }
 
 impl BothArgs {
-    pub(super) async fn connect(&self) -> Result<Both, Failure> {
+    /// With only these topics of the mirror, or all if there are none.
+    pub(super) async fn connect(&self, topics: &[String]) -> Result<Both, Failure> {
         let local = self.admin.admin().await?;
-        let mirror = find(&local, &self.name, &self.topics).await?;
+        let mirror = find(&local, &self.name, topics).await?;
         let brokers = if self.source.is_empty() { &mirror.settings.source } else { &self.source };
         let brokers: Vec<_> = brokers.iter().map(|it| with_port(it.trim())).collect();
         let config = match (&self.source_config, &mirror.settings.credentials) {
@@ -86,9 +87,26 @@ pub(super) async fn bounds(
     ranges.collect()
 }
 
+/// A fetch at the end of one range must not hold up the next range.
+const SHORT_WAIT: Duration = Duration::from_millis(10);
+
+/// The wait after a second without records. Kafka up to 3.7 cancels a read from tiered storage when
+/// the fetch's wait ends.
+const LONG_WAIT: Duration = Duration::from_secs(5);
+
+fn consumer(cluster: &Cluster, wait: Duration) -> Result<Consumer, Error> {
+    let config = ConsumerConfig::default()
+        .offset_reset(OffsetReset::Fail)
+        .max_fetch_wait(wait)
+        .retry_timeout(Some(cluster.config().operation_timeout));
+    Consumer::new(cluster.clone(), config)
+}
+
 /// Reads the committed records of one range after another.
 pub(super) struct Reader {
+    cluster: Cluster,
     consumer: Consumer,
+    waits_long: bool,
     /// `None` when the range has been fetched.
     range: Option<(TopicPartition, i64)>,
     records: VecDeque<ConsumerRecord>,
@@ -96,12 +114,8 @@ pub(super) struct Reader {
 
 impl Reader {
     pub(super) fn new(admin: &Admin) -> Result<Reader, Error> {
-        let config = ConsumerConfig::default()
-            .offset_reset(OffsetReset::Fail)
-            .max_fetch_wait(Duration::from_millis(10))
-            .retry_timeout(Some(admin.cluster().config().operation_timeout));
-        let consumer = Consumer::new(admin.cluster().clone(), config)?;
-        Ok(Reader { consumer, range: None, records: VecDeque::new() })
+        let (cluster, consumer) = (admin.cluster().clone(), consumer(admin.cluster(), SHORT_WAIT)?);
+        Ok(Reader { cluster, consumer, waits_long: false, range: None, records: VecDeque::new() })
     }
 
     pub(super) async fn open(
@@ -110,17 +124,28 @@ impl Reader {
         range: Range<i64>,
     ) -> Result<(), Error> {
         self.records.clear();
+        if std::mem::take(&mut self.waits_long) {
+            self.consumer = consumer(&self.cluster, SHORT_WAIT)?;
+        }
         self.range = (!range.is_empty()).then(|| (partition.clone(), range.end));
         let start = Start::Offset(range.start.cast_unsigned());
         self.consumer.assign(self.range.iter().map(|(it, _)| (it.clone(), start))).await
     }
 
     pub(super) async fn next(&mut self) -> Result<Option<ConsumerRecord>, Error> {
+        let mut empty_polls = 0;
         while let Some((partition, end)) = self.range.as_ref().filter(|_| self.records.is_empty()) {
             let records = self.consumer.poll(Duration::from_millis(20)).await?;
             self.records.extend(records.into_iter().filter(|it| it.offset < *end));
-            if self.consumer.position(partition)? >= *end {
+            let position = self.consumer.position(partition)?;
+            empty_polls += 1;
+            if position >= *end {
                 self.range = None;
+            } else if empty_polls == 50 && !std::mem::replace(&mut self.waits_long, true) {
+                self.consumer = consumer(&self.cluster, LONG_WAIT)?;
+                self.consumer
+                    .assign([(partition.clone(), Start::Offset(position.cast_unsigned()))])
+                    .await?;
             }
         }
         Ok(self.records.pop_front())

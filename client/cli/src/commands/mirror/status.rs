@@ -89,6 +89,11 @@ impl CatchUp {
     }
 }
 
+/// Whether its problems and warnings are known.
+pub(super) fn is_scanned(mirror: &MirrorStatus) -> bool {
+    mirror.scans > 0 || !mirror.problems.is_empty()
+}
+
 fn is_stopped(mirror: &MirrorStatus) -> bool {
     mirror.topics.iter().flat_map(|it| &it.partitions).any(|it| it.stopped)
 }
@@ -127,7 +132,11 @@ pub(super) async fn wait(
     }
 }
 
-fn lag_text(MirrorStatus { lag, seconds_left, .. }: &MirrorStatus) -> String {
+fn lag_text(MirrorStatus { lag, seconds_left, topics, .. }: &MirrorStatus) -> String {
+    let copied = topics.iter().filter(|it| it.state != MirrorState::Promoted);
+    if lag.records == 0 && copied.flat_map(|it| &it.partitions).any(|it| it.source_end.is_none()) {
+        return "the lag is not known".into();
+    }
     let rate = format!("copying {}/s", bytes(Some(lag.bytes_per_second)));
     let left = match seconds_left {
         _ if lag.records == 0 && lag.ms == 0 => return format!("no lag, {rate}"),
@@ -135,7 +144,8 @@ fn lag_text(MirrorStatus { lag, seconds_left, .. }: &MirrorStatus) -> String {
         Some(seconds) => format!(", about {} left", duration(seconds.saturating_mul(1000))),
         None => ", not catching up".into(),
     };
-    format!("{} and {} behind, {rate}{left}", bytes(Some(lag.bytes)), duration(lag.ms))
+    let size = lag.known_bytes().map_or(counted(lag.records, "offset"), |it| bytes(Some(it)));
+    format!("{size} and {} behind, {rate}{left}", duration(lag.ms))
 }
 
 /// What is stuck. Partitions of a topic that have the same reason share a line.
@@ -179,7 +189,7 @@ fn print_mirror(mirror: &MirrorStatus) -> Result<(), Failure> {
             if is_stopped { "stopped" } else { it.state.name() }.into(),
             it.partitions.len().to_string(),
             it.lag.records.to_string(),
-            bytes(Some(it.lag.bytes)),
+            bytes(it.lag.known_bytes()),
             duration(it.lag.ms),
         ]
     };

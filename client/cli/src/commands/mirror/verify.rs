@@ -32,7 +32,7 @@ struct Verified {
 }
 
 pub(super) async fn run(VerifyArgs { both: args }: VerifyArgs) -> Result<(), Failure> {
-    let both = args.connect().await?;
+    let both = args.connect(&args.topics).await?;
     let (mut comparer, mut all) = (Comparer::new(&both)?, Vec::new());
     for topic in &both.mirror.topics {
         let mut verified = Verified { topic: topic.name.clone(), ..Verified::default() };
