@@ -65,6 +65,35 @@ fn a_conflict_a_loop_or_a_group_on_both_sides_is_reported_and_changes_nothing() 
     new.run("mirror promote old --yes --wait=60");
 }
 
+/// The broker's data directory as it is now.
+fn snapshot(source: &Broker) -> tempfile::TempDir {
+    let backup = tempfile::tempdir().expect("a directory");
+    source.signal(Signal::STOP);
+    let copied =
+        Command::new("cp").arg("-a").arg(source.data_dir().join(".")).arg(backup.path()).status();
+    source.signal(Signal::CONT);
+    assert!(copied.expect("cp runs").success());
+    backup
+}
+
+#[test]
+fn reversed_mirror_stops_if_its_shorter_log_has_other_records() {
+    let ((mut source, old), (_target, new)) = (start(&[]), start(&[]));
+    old.produce("t", 0..2);
+    let backup = snapshot(&source);
+    old.produce("t", 2..10);
+    new.run(&format!("mirror create old --source {}", old.0));
+    new.catch_up();
+    source.kill();
+    new.run("mirror failover old --yes");
+    let restored = Broker::start_in_with(backup.path(), &SMALL);
+    let old = Cli(restored.kafka().into());
+    old.produce("t", 100..103);
+    old.run(&format!("mirror create old --source {} --reverse", new.0));
+    old.fails("mirror status old --wait=60", "t-0: the source has other records at offsets 2 to 4");
+    assert_eq!(old.records("t").len(), 5);
+}
+
 #[test]
 fn each_lost_part_of_the_source_stops_its_partition_and_no_other() {
     let ((mut source, old), (target, new)) = (start(&[]), start(&[]));
@@ -73,12 +102,7 @@ fn each_lost_part_of_the_source_stops_its_partition_and_no_other() {
         old.run(&format!("topic create {topic}"));
         old.produce(topic, 0..10);
     }
-    let backup = tempfile::tempdir().unwrap();
-    source.signal(Signal::STOP);
-    let copied =
-        Command::new("cp").arg("-a").arg(source.data_dir().join(".")).arg(backup.path()).status();
-    source.signal(Signal::CONT);
-    assert!(copied.unwrap().success());
+    let backup = snapshot(&source);
     old.produce("truncated", 10..15);
     new.run(&format!("mirror create old --source {}", old.0));
     new.catch_up();

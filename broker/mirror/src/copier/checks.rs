@@ -13,8 +13,8 @@ pub(super) fn check_prefix(
     end: u64,
     source: &Located,
 ) -> Result<(), Fault> {
-    match (known.epoch_before(end), known.shared_end) {
-        (Some(epoch @ 0..), _) if !is_planted(PlantedBug::DivergenceUnchecked) => {
+    match known.epoch_before(end) {
+        Some(epoch @ 0..) if !is_planted(PlantedBug::DivergenceUnchecked) => {
             if source.epoch_end.is_some_and(|it| it.0 == epoch && it.1 >= end) {
                 return Ok(());
             }
@@ -25,13 +25,32 @@ pub(super) fn check_prefix(
                  after an unclean leader election; keep them with `synod mirror failover`, or {REMEDY}"
             )))
         }
-        (None, Some(shared_end)) if end > shared_end => Err(Fault::lasting(format!(
-            "the source never got offsets {shared_end} to {} of this partition; save them with \
-             `synod consume --json`, then {REMEDY}",
-            end - 1
-        ))),
         _ => Ok(()),
     }
+}
+
+/// Before a reversed mirror copies its first batch, checks that the source has all of the local
+/// log. `epoch_end` gives the end of the local records up to a leader epoch.
+pub(super) fn check_shared(
+    known: &MirroredPartition,
+    end: u64,
+    epoch_end: impl Fn(u32) -> u64,
+) -> Result<(), Fault> {
+    let Some(shared_end) = known.shared_end.filter(|_| known.epoch_before(end).is_none()) else {
+        return Ok(());
+    };
+    let same_end = known.shared_epoch.map_or(end, |epoch| epoch_end(epoch.cast_unsigned()));
+    let cause = match same_end < shared_end.min(end) {
+        true => "has other records at",
+        false if shared_end < end => "never got",
+        false => return Ok(()),
+    };
+    Err(Fault::lasting(format!(
+        "the source {cause} offsets {} to {} of this partition; save them with `synod consume \
+         --json`, then {REMEDY}",
+        same_end.min(shared_end),
+        end - 1
+    )))
 }
 
 pub(super) fn deleted(end: u64, source_start: u64) -> Fault {
@@ -79,10 +98,19 @@ mod tests {
     #[test]
     fn a_reversed_copy_must_have_nothing_that_the_source_lacks() {
         let mut known = MirroredPartition { shared_end: Some(7), ..MirroredPartition::default() };
-        let source = Located { epoch_end: Some((3, 9)), ..Located::default() };
-        assert_eq!(check_prefix(&known, 7, &source), Ok(()));
-        assert!(check_prefix(&known, 9, &source).unwrap_err().reason.contains("offsets 7 to 8"));
+        assert_eq!(check_shared(&known, 7, |_| 7), Ok(()));
+        assert!(
+            check_shared(&known, 9, |_| 9).unwrap_err().reason.contains("never got offsets 7 to 8")
+        );
+        known.shared_epoch = Some(1);
+        assert_eq!(check_shared(&known, 5, |_| 5), Ok(()), "it has only lost its end");
+        assert!(
+            check_shared(&known, 5, |_| 2)
+                .unwrap_err()
+                .reason
+                .contains("other records at offsets 2 to 4")
+        );
         known.epochs.push((7, 3));
-        assert_eq!(check_prefix(&known, 9, &source), Ok(()));
+        assert_eq!(check_shared(&known, 9, |_| 7), Ok(()));
     }
 }

@@ -19,7 +19,7 @@ use synod_node::planted::{PlantedBug, is_planted};
 use synod_node::state_log::Now;
 use synod_wire::mirror::{MirrorState, MirroredPartitionStatus};
 
-use super::checks::{check_compaction, check_prefix, deleted};
+use super::checks::{check_compaction, check_prefix, check_shared, deleted};
 use crate::batches::{Run, aborts};
 use crate::lag::Lag;
 use crate::{Fault, Fetched, Hub, Located, Place, Read};
@@ -295,6 +295,7 @@ impl Leader {
         }
         // What lies before the start is about to be deleted.
         if known.start.is_some_and(|start| end >= start) {
+            check_shared(known, end, |epoch| it.view.log().end_as_of(epoch))?;
             check_prefix(known, end, source)?;
         }
         self.source_epoch = Some(source.leader_epoch);

@@ -57,6 +57,10 @@ pub struct MirroredPartition {
     pub start: Option<u64>,
     /// For a reversed mirror: the end of what the source has copied from this partition.
     pub shared_end: Option<u64>,
+    /// The latest round of this partition from which the source has copied. Records of later rounds
+    /// differ from the source's, even before `shared_end`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared_epoch: Option<i32>,
     /// The offsets from which on batches have another leader epoch at the source, ascending; -1
     /// stands for none. An entry is decided before its first batch is appended.
     pub epochs: Vec<(u64, i32)>,
@@ -97,6 +101,15 @@ impl MirroredPartition {
     #[must_use]
     pub fn epoch_before(&self, end: u64) -> Option<i32> {
         self.epochs.iter().rfind(|(offset, _)| *offset < end).map(|(_, epoch)| *epoch)
+    }
+
+    /// For a sealed partition: the source's leader epoch of the last copied batch, or else the one
+    /// in which the source was last seen to have all that is here.
+    #[must_use]
+    pub fn last_copied_epoch(&self) -> Option<i32> {
+        let seal = self.seal.as_ref()?;
+        let epochs = [self.epoch_before(seal.copied_end), seal.source.map(|(epoch, _)| epoch)];
+        epochs.into_iter().flatten().find(|epoch| *epoch >= 0)
     }
 
     /// The offset from which on producer ids are this cluster's own.

@@ -106,7 +106,7 @@ impl World {
             replication_factor: Some(self.options.replica_count as i16),
             ..NewTopic::with_defaults(id, MIRROR_TOPIC)
         };
-        let topics = vec![SourceTopic { topic, source_id: id, shared: None }];
+        let topics = vec![SourceTopic::new(topic, id)];
         Some(Ask::Mirrors(MirrorRequest::AddTopics(mirror.id, topics)))
     }
 

@@ -8,7 +8,9 @@ mod tests;
 
 use std::sync::Arc;
 
+pub(super) use operations::exclusions;
 use serde::{Deserialize, Serialize};
+pub use source::fingerprint;
 use synod_wire::mirror::MirrorOperation;
 
 use super::ControllerContext;
@@ -17,9 +19,6 @@ use super::operations::refused;
 use super::request::{AlterSecurity, CreatePartitions, LedPartition, NewTopic, Outcomes};
 use crate::metadata::mirror::{Mirror, MirrorChange, MirroredPartition, SourceWatch};
 use crate::metadata::{AdminError, MetadataImage, MetadataRecord, TopicId};
-
-pub(super) use operations::exclusions;
-pub use source::fingerprint;
 
 type Records = Result<Vec<MetadataRecord>, AdminError>;
 
@@ -48,6 +47,17 @@ pub struct SourceTopic {
     /// Set if the source has promoted a mirror of the local topic with the id in `topic`: for each
     /// partition, the end of what it has copied and when it was last known to be complete.
     pub shared: Option<Vec<(u64, i64)>>,
+    /// For each of those partitions, [`MirroredPartition::shared_epoch`].
+    #[serde(default)]
+    pub epochs: Vec<Option<i32>>,
+}
+
+impl SourceTopic {
+    /// One that does not exist here yet.
+    #[must_use]
+    pub fn new(topic: NewTopic, source_id: TopicId) -> Self {
+        Self { topic, source_id, shared: None, epochs: Vec::new() }
+    }
 }
 
 /// A source partition, as seen after the mirror was sealed in this version.

@@ -31,9 +31,9 @@ pub(super) fn add_topics(
     let request = CreateTopics { topics: new.collect(), validate_only: false };
     let (mut records, created) = create_topics(image, &request, context);
     let mut created = created.into_iter();
-    let outcomes = topics.iter().map(|SourceTopic { topic, source_id, shared }| {
+    let outcomes = topics.iter().map(|SourceTopic { topic, source_id, shared, epochs }| {
         match shared {
-            Some(shared) => records.extend(reverse(image, topic.id, shared)?),
+            Some(shared) => records.extend(reverse(image, topic.id, shared, epochs)?),
             None => drop(created.next().transpose()?),
         }
         let (mirror, state, watch) = (mirror.id, mirror.state, SourceWatch::Unchanged);
@@ -47,7 +47,12 @@ pub(super) fn add_topics(
 
 /// Lets an existing topic continue as a mirror. Each leader checks that it has no more than the
 /// source has copied from it.
-fn reverse(image: &MetadataImage, id: TopicId, shared: &[(u64, i64)]) -> Records {
+fn reverse(
+    image: &MetadataImage,
+    id: TopicId,
+    shared: &[(u64, i64)],
+    epochs: &[Option<i32>],
+) -> Records {
     let topic = image.topic_by_id(id).filter(|it| it.mirror_state().is_none());
     let topic = topic.ok_or_else(|| refused("It has been deleted, or is a mirror already."))?;
     if topic.partitions.len() != shared.len() {
@@ -59,6 +64,7 @@ fn reverse(image: &MetadataImage, id: TopicId, shared: &[(u64, i64)]) -> Records
             version: partition.mirror.as_ref().map_or(0, |it| it.version) + 1,
             start: Some(0),
             shared_end: Some(shared_end),
+            shared_epoch: epochs.get(index as usize).copied().flatten(),
             synced_ms,
             ..MirroredPartition::default()
         };

@@ -40,7 +40,7 @@ impl Cluster {
     }
 
     fn add(&mut self, name: &str) -> Result<(), String> {
-        let topic = SourceTopic { topic: self.topic(name), source_id: self.new_id(), shared: None };
+        let topic = SourceTopic::new(self.topic(name), self.new_id());
         self.change(MirrorRequest::AddTopics(self.mirror().id, vec![topic]))
     }
 
