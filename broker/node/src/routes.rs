@@ -3,7 +3,9 @@
 use crate::calls::{Append, AppendAccepted, Route, Trim};
 use crate::deduplication::AppendOnce;
 use crate::groups::CopyOffsets;
-use crate::groups::partition_state::{PeekState, ReadOffsets, ReadState, ReadTopics, WriteState};
+use crate::groups::partition_state::{
+    CopyState, PeekState, ReadOffsets, ReadState, ReadTopics, WriteState,
+};
 use crate::kv::Forwarder;
 use crate::queues::{Receive, Resume, Update, Watch};
 use crate::schedule::CountPending;
@@ -25,6 +27,7 @@ pub fn routes(kv: &Forwarder) -> Vec<Route> {
         Route::of::<ReadTopics>(),
         Route::of::<Resume>(),
         Route::of::<CopyOffsets>(),
+        Route::of::<CopyState>(),
         // Queue operations without a session.
         Route::of::<AppendAccepted>(),
         Route::of::<AppendOnce>(),

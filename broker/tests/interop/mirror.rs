@@ -113,6 +113,30 @@ fn kafka_streams_and_a_lagging_group_move_to_synod_and_back() {
 
 #[test]
 #[ignore = "interop"]
+fn share_group_moves_to_synod_and_back_even_after_its_mirror_was_deleted() {
+    let (kafka, target) = (Kafka::start("start", &[]), Broker::start());
+    let (old, new) = (Cli(kafka.addresses[0].clone()), Cli(target.kafka().into()));
+    let work = |cli: &Cli| cli.run("queue work jobs --count 2 -- cat");
+    old.run("topic create jobs");
+    old.feed("produce jobs", "x\ny\na\nb\n");
+    assert_eq!(work(&old), "xy");
+    new.until(&format!("mirror check --source {}", old.0), "finished records would run again");
+    assert_eq!(work(&old), "ab");
+    let create = format!("mirror create old --source {}", old.0);
+    new.run(&create);
+    new.catch_up();
+    new.run("mirror promote old --yes --wait=60");
+    new.feed("produce jobs", "c\nd\ne\nf\n");
+    assert_eq!(work(&new), "cd");
+    new.run("mirror delete old");
+    new.run(&create);
+    new.fails("mirror copy-back old --yes", "topic jobs is not of this mirror; name it");
+    assert!(new.run("mirror copy-back old jobs --yes").starts_with("copied 4 records"));
+    assert_eq!(work(&old), "ef");
+}
+
+#[test]
+#[ignore = "interop"]
 fn compacted_topics_acls_quotas_and_users_of_a_secured_kafka_are_copied() {
     let kafka = Kafka::start("secured", &["log.cleaner.backoff.ms=100", "log.retention.hours=5"]);
     let directory = kafka.directory.path().to_str().expect("UTF-8");

@@ -111,15 +111,14 @@ fn a_failover_aborts_open_transactions_and_an_old_producer_id_is_no_duplicate() 
 }
 
 #[test]
-fn a_paused_or_throttled_mirror_shows_its_lag_and_holds_group_offsets_at_its_end() {
+fn a_paused_or_throttled_mirror_shows_its_lag_and_holds_group_offsets_back() {
     let ((_source, old), (target, new)) = (start(&[]), start(&[]));
     old.run("topic create t");
     old.run("bench produce --topic t -n 3000 --batch-size 2000");
     old.run("group reset g --topic t --to-latest");
     new.run(&format!("mirror create old --source {} --rate 20KB", old.0));
     new.until("mirror status", "s left");
-    new.until("group list", "g ");
-    assert!(new.offsets("g")[0] <= new.run("consume t -o beginning -e -f x").len() as i64);
+    assert_eq!(new.run("group list --json").trim(), "[]");
     assert!(sample(&scrape(&target), "synod_mirror_lag_bytes{mirror=\"old\"}") > Some(1e6));
     new.run("mirror pause old");
     new.fails("mirror status old --wait", "the mirror is paused");
@@ -129,4 +128,37 @@ fn a_paused_or_throttled_mirror_shows_its_lag_and_holds_group_offsets_at_its_end
     assert_eq!(new.catch_up()["lag"]["records"], 0);
     assert!(new.run("mirror verify old").contains("compared 3000 records"));
     assert_eq!(new.offsets("g"), [3000]);
+}
+
+#[test]
+fn lists_select_and_exclude_and_check_names_what_is_left_out() {
+    let acls = ["--set=acl.enabled=true", "--set=acl.allow_if_no_acl_found=true"];
+    let ((_source, old), (_target, new)) = (start(&acls), start(&[]));
+    old.run("topic create orders log-a __schemas");
+    for group in ["billing", "audit", "other"] {
+        old.run(&format!("group reset {group} --topic orders --to-earliest"));
+    }
+    let options = format!("--source {} --groups billing,audit,tpyo --exclude-topics log.*", old.0);
+    let check = new.run(&format!("mirror check {options}"));
+    for text in [
+        "1 topic",
+        "2 groups",
+        "--groups: expression 3 matches nothing",
+        "topic __schemas: it begins with __",
+        "ACLs: the source enforces them, but this cluster does not",
+    ] {
+        assert!(check.contains(text), "{text}: {check}");
+    }
+    new.run(&format!("mirror create old {options}"));
+    new.run("mirror alter old --topics .*");
+    let status = new.catch_up();
+    assert_eq!(
+        (&status["settings"]["topics"], status["topics"].as_array().map(Vec::len)),
+        (&".*,!log.*".into(), Some(2))
+    );
+    assert_eq!([new.offsets("billing"), new.offsets("audit")], [[0]; 2]);
+
+    let (_strict, strict) = start(&[acls[0], "--set=acl.super_users=User:ANONYMOUS"]);
+    let check = strict.run(&format!("mirror check {options}"));
+    assert!(check.contains("no.acl.found is true at the source, and false here"), "{check}");
 }

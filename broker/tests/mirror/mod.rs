@@ -3,6 +3,7 @@
 mod clusters;
 mod copying;
 mod faults;
+mod positions;
 mod security;
 
 use std::time::{Duration, Instant};

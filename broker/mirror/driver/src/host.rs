@@ -5,10 +5,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use synod_mirror::{Hub, Status};
+use synod_node::calls::{Call, CallError};
+use synod_node::config::AclConfig;
 use synod_node::controller::mirrors::MirrorRequest;
 use synod_node::controller::request::Outcomes;
 use synod_node::controller::{Answer, Ask};
-use synod_node::groups::{CopyOffsets, CopyOutcome};
 use synod_node::kafka_config::ConfigView;
 use synod_node::metadata::{AdminError, BrokerId, MetadataImage};
 use synod_node::reply::Reply;
@@ -50,6 +51,10 @@ impl Host {
         &self.broker.config.mirror_credentials_dir
     }
 
+    pub(super) fn acl_config(&self) -> &AclConfig {
+        &self.broker.config.acl
+    }
+
     pub(super) fn config_view<'a>(&'a self, image: &'a MetadataImage) -> ConfigView<'a> {
         ConfigView { image, statics: &self.broker.statics, broker: self.id() }
     }
@@ -76,13 +81,15 @@ impl Host {
         self.ask(Ask::Mirrors(request)).await?.into_iter().collect()
     }
 
-    pub(super) async fn copy_offsets(&self, copy: CopyOffsets) -> CopyOutcome {
-        let Some(key) = self.broker.calls.group_coordinator(&copy.group) else {
-            return CopyOutcome::Failed("the topic for offsets is being created".into());
-        };
-        let outcome = wait(|reply| self.broker.calls.call(key, copy, reply)).await;
-        let outcome = outcome.unwrap_or(Err(synod_node::calls::CallError::Unknown));
-        outcome.unwrap_or_else(|error| CopyOutcome::Failed(error.to_string()))
+    pub(super) async fn call_coordinator<C: Call>(
+        &self,
+        group: &str,
+        call: C,
+    ) -> Result<C::Response, String> {
+        let key = self.broker.calls.group_coordinator(group);
+        let key = key.ok_or("the topic for offsets is being created")?;
+        let outcome = wait(|reply| self.broker.calls.call(key, call, reply)).await;
+        outcome.unwrap_or(Err(CallError::Unknown)).map_err(|error| error.to_string())
     }
 }
 

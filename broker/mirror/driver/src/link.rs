@@ -4,13 +4,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
 use synod_client::admin::Admin;
 use synod_client::cluster::Metadata;
 use synod_client::{ClientConfig, Cluster, Connection, Error};
 use synod_mirror::Fault;
 use synod_node::text::shown;
+use synod_wire::ErrorCode;
 use synod_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use synod_wire::mirror::MirrorSettings;
+use synod_wire::mirror::{MirrorSettings, SourceQuery};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -73,6 +75,23 @@ impl Link {
             self.describe_on(&connection, topics).await
         };
         self.reset_on_fault(described.await)
+    }
+
+    /// `None` if the source is Kafka or an older Synod.
+    pub(super) async fn query<T: DeserializeOwned>(
+        &self,
+        query: &SourceQuery,
+    ) -> Result<Option<T>, Fault> {
+        match self.admin().await?.job_command("mirror", query).await {
+            Err(
+                Error::Unsupported { .. }
+                | Error::Broker {
+                    code: ErrorCode::INVALID_REQUEST | ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+                    ..
+                },
+            ) => Ok(None),
+            outcome => outcome.map(Some).map_err(fault),
+        }
     }
 
     /// A new connection to a broker of the source.

@@ -4,8 +4,8 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use synod_node::controller::mirrors::MirrorRequest;
-use synod_node::metadata::{AdminError, AdminErrorKind};
-use synod_wire::mirror::{MirrorOperation, MirrorSettings};
+use synod_node::metadata::{AdminError, AdminErrorKind, JOB_LEVEL};
+use synod_wire::mirror::{MirrorOperation, MirrorSettings, split_patterns};
 
 use super::host::Host;
 use super::link::Link;
@@ -32,6 +32,10 @@ pub(super) async fn operate(
         }
         MirrorOperation::Create(settings) | MirrorOperation::Alter(settings) => {
             validate(settings).map_err(invalid)?;
+            let mut patterns = settings.topics.iter().flat_map(|it| split_patterns(it));
+            if patterns.any(|it| it.starts_with('!')) && !host.image().has_level(JOB_LEVEL) {
+                return Err(invalid(format!("excluding topics needs cluster version {JOB_LEVEL}")));
+            }
             source_cluster_id(host, &name, settings).await.map_err(invalid)?
         }
         _ => String::new(),

@@ -1,10 +1,11 @@
 //! Synod's own operations on queues and access keys. The command line is their stable interface.
 
 use futures_util::future::BoxFuture;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use synod_wire::jobs::{AccessKey, CLUSTER_VERSION, Command, KeyCommand};
+use synod_wire::jobs::{AccessKey, CLUSTER_VERSION, KeyCommand};
 use synod_wire::messages::api_versions::ApiVersionsRequest;
-use synod_wire::messages::operate_cluster::VERSION_FEATURE;
+use synod_wire::messages::operate_cluster::{OperateClusterRequest, VERSION_FEATURE};
 
 use super::mirrors::request;
 use super::quorum::read;
@@ -32,17 +33,16 @@ impl Admin {
     pub async fn job_command<T: DeserializeOwned>(
         &self,
         context: &str,
-        command: &Command,
+        command: &(impl Serialize + Sync),
     ) -> Result<T, Error> {
-        read(&self.job_response(context, command).await?)
+        read(&self.job_response(context, request(command)).await?)
     }
 
     fn job_response<'a>(
         &'a self,
         context: &'a str,
-        command: &Command,
+        request: OperateClusterRequest,
     ) -> BoxFuture<'a, Result<String, Error>> {
-        let request = request(command);
         Box::pin(async move {
             let response =
                 self.ask(&request, |it| answered(context, it.error_code, &it.error_message));

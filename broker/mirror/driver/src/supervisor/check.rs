@@ -1,6 +1,7 @@
 //! Dry run of a new mirror: reports what it would and would not copy.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::rc::Rc;
 
 use futures_util::{StreamExt, stream};
@@ -13,10 +14,11 @@ use synod_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use synod_wire::mirror::MirrorCheck;
 
 use super::{
-    Notes, Scan, Selection, groups, reverse_mirrors, security, settings, shortened, topics,
+    Notes, Scan, Selection, positions, reverse_mirrors, security, settings, shortened, topics,
 };
 use crate::host::Host;
 use crate::link::{Link, fault};
+use crate::reader::BACKLOG_WAIT_MS;
 use crate::reader::locate::{Locator, Wanted};
 
 /// Topics whose first batch is fetched at the same time.
@@ -39,6 +41,18 @@ pub(crate) async fn check(host: &Host, link: &Rc<Link>) -> Result<MirrorCheck, F
     if all.is_empty() && notes.problems.is_empty() {
         notes.warn("topics", "none is selected, or the mirror's user may not describe any");
     }
+    for topic in scan.source.topics().filter(|it| selection.skips_by_default(it)) {
+        notes.warn(
+            format!("topic {}", shown(&topic.name)),
+            "it begins with __, so it is copied only if --topics names it",
+        );
+    }
+    if all.iter().any(|it| it.id.0 == [0; 16]) {
+        notes.warn(
+            "topics",
+            "the source has no topic ids, so a topic that is created again may go unnoticed",
+        );
+    }
     let mut left_out = BTreeMap::<_, Vec<_>>::new();
     for (topic, described) in settings::describe(scan, &all, &mut notes).await? {
         described.left_out.into_iter().for_each(|it| left_out.entry(it).or_default().push(topic));
@@ -55,7 +69,7 @@ pub(crate) async fn check(host: &Host, link: &Rc<Link>) -> Result<MirrorCheck, F
         );
     }
     let records = check_records(link, &all, &mut notes).await;
-    let groups = groups::read(link, selection, false, &mut notes).await?.len();
+    let groups = positions::read(link, selection, false, &mut notes).await?.0.len();
     let [acls, quotas] =
         security::read(scan, &mut notes).await?.map(|it| it.map_or(0, |it| it.len()));
     check_users(scan, &mut notes).await?;
@@ -91,14 +105,14 @@ async fn check_records(link: &Rc<Link>, topics: &[&Topic], notes: &mut Notes) ->
                 let count = located.high_watermark.saturating_sub(located.start);
                 records = records.saturating_add(count);
                 if count > 0 || !samples.contains_key(&it.topic) {
-                    samples.insert(&it.topic, (it, located.start));
+                    samples.insert(&it.topic, (it, located.start..located.high_watermark));
                 }
             }
             Err(fault) => drop(faults.insert(&it.topic, fault)),
         }
     }
-    let read = stream::iter(samples).map(async |(topic, (it, start))| {
-        read_first(link, it, start).await.err().map(|fault| (topic, fault))
+    let read = stream::iter(samples).map(async |(topic, (it, log))| {
+        read_first(link, it, log).await.err().map(|fault| (topic, fault))
     });
     faults.extend(read.buffered(CONCURRENCY).collect::<Vec<_>>().await.into_iter().flatten());
     faults
@@ -107,7 +121,8 @@ async fn check_records(link: &Rc<Link>, topics: &[&Topic], notes: &mut Notes) ->
     records
 }
 
-async fn read_first(link: &Link, wanted: &Wanted, offset: u64) -> Result<(), Fault> {
+async fn read_first(link: &Link, wanted: &Wanted, log: Range<u64>) -> Result<(), Fault> {
+    let (offset, max_wait_ms) = (log.start, if log.is_empty() { 0 } else { BACKLOG_WAIT_MS });
     let (admin, partition) = (link.admin().await?, wanted.partition.cast_signed());
     let leader = admin.cluster().metadata().leader(&wanted.topic, partition).unwrap_or(-1);
     let partitions = vec![FetchPartition {
@@ -118,11 +133,22 @@ async fn read_first(link: &Link, wanted: &Wanted, offset: u64) -> Result<(), Fau
     }];
     let topics =
         vec![FetchTopic { topic: (*wanted.topic).into(), partitions, ..FetchTopic::default() }];
-    let request = FetchRequest { replica_id: -1, max_bytes: 1, topics, ..FetchRequest::default() };
+    let request = FetchRequest {
+        replica_id: -1,
+        min_bytes: 1,
+        max_bytes: 1,
+        max_wait_ms,
+        topics,
+        ..FetchRequest::default()
+    };
     let response = async { admin.cluster().broker(leader).await?.send(&request).await };
     for data in response.await.map_err(fault)?.responses.into_iter().flat_map(|it| it.partitions) {
         crate::reader::check(data.error_code)?;
-        parse(data.records.into_bytes(), offset)?;
+        if parse(data.records.into_bytes(), offset)?.is_empty() && !log.is_empty() {
+            return Err(Fault::lasting(format!(
+                "the source has not returned its oldest records within {max_wait_ms} ms"
+            )));
+        }
     }
     Ok(())
 }

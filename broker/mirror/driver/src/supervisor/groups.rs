@@ -1,141 +1,165 @@
-//! The committed offsets of a source's groups.
+//! Stores the positions of a source's groups and schedules with their coordinators.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt, stream};
 use synod_client::admin::ListedGroup;
 use synod_client::cluster::TopicPartition;
-use synod_client::consumer::CommittedOffset;
-use synod_mirror::{Fault, Status};
+use synod_mirror::Status;
+use synod_node::groups::partition_state::{CopyState, PartitionState, StateKey};
 use synod_node::groups::{CopyOffsets, CopyOutcome, SourceOffset};
-use synod_node::metadata::mirror::SourceWatch;
-use synod_node::text::shown;
+use synod_node::metadata::{JOB_LEVEL, TopicId};
 use synod_wire::mirror::MirrorState;
 
-use super::{Notes, Scan, Selection};
-use crate::link::{Link, fault};
-
-/// Groups that are read or written at the same time.
-const CONCURRENCY: usize = 32;
+use super::positions::{CONCURRENCY, Position, Positions, subject};
+use super::{Notes, Scan};
 
 /// A group that runs at the source is copied this often even if it is idle, which shows whether it
 /// also runs here.
 const RECHECK_SCANS: u64 = 8;
 
-pub(super) type Group = (ListedGroup, BTreeMap<TopicPartition, CommittedOffset>);
-
-/// With `is_stable`, waits for transactions that commit offsets.
-pub(super) async fn read(
-    link: &Link,
-    selection: &Selection,
-    is_stable: bool,
-    notes: &mut Notes,
-) -> Result<Vec<Group>, Fault> {
-    let admin = &link.admin().await?;
-    admin.cluster().refresh_metadata().await.map_err(fault)?;
-    let found = admin.reachable_groups().await;
-    for (broker, error) in &found.silent {
-        notes.problem(format!("groups of the source's broker {broker}"), error);
-    }
-    if !found.leaderless.is_empty() {
-        notes.problem("groups", "some have no coordinator at the source");
-    }
-    let selected = found.groups.into_iter().filter(|it| selection.has_group(&it.id));
-    let (shared, others): (Vec<_>, Vec<_>) = selected.partition(|it| it.protocol_type == "share");
-    for group in shared {
-        let reason =
-            "the state of a share group is not copied; set its start with `synod queue reset`";
-        notes.warn(subject(&group), reason);
-    }
-    let read = stream::iter(others).map(async |group| match is_stable {
-        true => (admin.group_offsets(&group.id).await, group),
-        false => (admin.group_offsets_now(&group.id).await, group),
-    });
-    let read: Vec<_> = read.buffered(CONCURRENCY).collect().await;
-    let read = read.into_iter().filter_map(|(offsets, group)| {
-        let failed =
-            |error| notes.problem(subject(&group), format!("cannot read its offsets: {error}"));
-        let offsets = offsets.map_err(failed).ok()?;
-        Some((group, offsets))
-    });
-    Ok(read.collect())
+/// What one call stores: all offsets of a group, or its state of one partition.
+#[derive(Clone, PartialEq)]
+enum Item {
+    Offsets(Vec<SourceOffset>),
+    State(StateKey, PartitionState),
 }
 
-fn subject(group: &ListedGroup) -> String {
-    format!("group {}", shown(&group.id))
+type Key = (String, Option<TopicPartition>);
+
+/// What the mirror has of a partition.
+pub(super) struct Copied {
+    topic: TopicId,
+    pub(super) end: u64,
+    shared_end: Option<u64>,
 }
 
-/// The last copy of each group, and its outcome.
+impl Scan<'_> {
+    /// Also after a promotion, so that a group can finish at the source first.
+    pub(super) fn copy_of(&self, status: &Status, at: &TopicPartition) -> Option<Copied> {
+        let topic = self.image.topic(&at.topic).filter(|it| self.source_of(it).is_some())?;
+        let index = u32::try_from(at.partition).ok()?;
+        let known = topic.partition(index)?.mirror.as_ref()?;
+        let end = match &known.seal {
+            Some(seal) => seal.copied_end,
+            None if topic.mirror.as_ref()?.state == MirrorState::Promoted => return None,
+            None => status.partition(topic.id.partition(index)).filter(|it| !it.stopped)?.end?,
+        };
+        Some(Copied { topic: topic.id, end, shared_end: known.shared_end })
+    }
+}
+
+/// The last copy of each item, and its outcome.
 #[derive(Default)]
-pub(super) struct Groups(BTreeMap<String, (Vec<SourceOffset>, CopyOutcome)>);
+pub(super) struct Groups(BTreeMap<Key, (Item, CopyOutcome)>);
 
 impl Groups {
-    /// Copies the offsets that have changed, or all for the final scan before a promotion.
+    /// Copies what has changed, or all for the final scan before a promotion.
     pub(super) async fn copy(
         &mut self,
-        scan: &Scan<'_>,
-        groups: Vec<Group>,
+        (scan, status): (&Scan<'_>, &Status),
+        (groups, positions): (&[ListedGroup], Positions),
         (number, is_final): (u64, bool),
         notes: &mut Notes,
     ) {
-        let (status, before) = (scan.host.status().await, std::mem::take(&mut self.0));
-        let copies = stream::iter(groups).map(async |(group, committed)| {
-            let offsets = committed.into_iter().filter_map(|it| source_offset(scan, &status, it));
-            let offsets: Vec<_> = offsets.collect();
-            let is_due = is_final || (is_running(&group) && number.is_multiple_of(RECHECK_SCANS));
-            let outcome = match before.get(&group.id) {
-                _ if offsets.is_empty() => CopyOutcome::Copied,
-                Some((known, outcome)) if *known == offsets && !is_due => outcome.clone(),
-                _ => {
-                    let (group, offsets) = (group.id.clone(), offsets.clone());
-                    scan.host.copy_offsets(CopyOffsets { group, number, offsets }).await
-                }
+        let running = groups.iter().filter(|it| !matches!(&*it.state, "Empty" | "Dead" | ""));
+        let (running, before) =
+            (BTreeSet::from_iter(running.map(|it| &it.id)), std::mem::take(&mut self.0));
+        let copies = stream::iter(items(scan, status, positions)).map(async |(key, item)| {
+            let is_due =
+                is_final || (running.contains(&key.0) && number.is_multiple_of(RECHECK_SCANS));
+            let outcome = match before.get(&key) {
+                Some((known, outcome)) if *known == item && !is_due => outcome.clone(),
+                _ => store(scan, &key.0, item.clone(), number)
+                    .await
+                    .unwrap_or_else(CopyOutcome::Failed),
             };
-            (group, offsets, outcome)
+            (key, item, outcome)
         });
-        for (group, offsets, outcome) in copies.buffered(CONCURRENCY).collect::<Vec<_>>().await {
-            if let CopyOutcome::Failed(reason) = outcome {
-                notes.problem(subject(&group), format!("cannot store its offsets: {reason}"));
-                continue;
+        for (key, item, outcome) in copies.buffered(CONCURRENCY).collect::<Vec<_>>().await {
+            let is_mirror = |at: &TopicPartition| {
+                scan.image.topic(&at.topic).is_some_and(|it| it.mirror_state().is_some())
+            };
+            match &outcome {
+                CopyOutcome::Failed(reason) => {
+                    notes.problem(subject(&key.0), format!("cannot store its offsets: {reason}"));
+                    continue;
+                }
+                CopyOutcome::InUse if running.contains(&key.0) => {
+                    notes.warn(
+                        subject(&key.0),
+                        "it runs on both clusters, so records are processed twice; stop it on one",
+                    );
+                }
+                CopyOutcome::InUse if key.1.as_ref().is_some_and(is_mirror) => {
+                    let reason = "it has run here, so its state is no longer copied";
+                    notes.warn(
+                        subject(&key.0),
+                        format!("{reason}; delete the queue here to copy it"),
+                    );
+                    continue;
+                }
+                _ => {}
             }
-            if outcome == CopyOutcome::InUse && is_running(&group) {
-                let reason = "it runs on both clusters, so records are processed twice";
-                notes.warn(subject(&group), format!("{reason}; stop it on one"));
-            }
-            self.0.insert(group.id, (offsets, outcome));
+            self.0.insert(key, (item, outcome));
         }
     }
 }
 
-fn is_running(group: &ListedGroup) -> bool {
-    !matches!(group.state.as_str(), "Empty" | "Dead" | "")
+fn items(scan: &Scan<'_>, status: &Status, positions: Positions) -> BTreeMap<Key, Item> {
+    let (mut items, mut offsets) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+    for ((group, at), position) in positions {
+        let Some(Copied { topic, end, shared_end }) = scan.copy_of(status, &at) else { continue };
+        match position {
+            Position::State(state) => {
+                let key = StateKey {
+                    group: group.as_str().into(),
+                    topic,
+                    partition: at.partition.cast_unsigned(),
+                };
+                items.insert((group, Some(at)), Item::State(key, state));
+            }
+            Position::Offset(committed) => {
+                let Ok(offset) = u64::try_from(committed.offset) else { continue };
+                offsets.entry(group).or_default().push(SourceOffset {
+                    topic: at.topic.to_string(),
+                    topic_id: topic.bytes(),
+                    partition: at.partition,
+                    offset,
+                    leader_epoch: committed.leader_epoch,
+                    metadata: committed.metadata,
+                    // Then it changes only if the copied offset does.
+                    mirror_end: end.min(offset),
+                    shared_end,
+                });
+            }
+        }
+    }
+    items.extend(offsets.into_iter().map(|(group, it)| ((group, None), Item::Offsets(it))));
+    items
 }
 
-/// Offsets are copied after a promotion too, so that a group can finish at the source first.
-fn source_offset(
+async fn store(
     scan: &Scan<'_>,
-    status: &Status,
-    (place, committed): (TopicPartition, CommittedOffset),
-) -> Option<SourceOffset> {
-    let topic = scan.image.topic(&place.topic).filter(|it| scan.source_of(it).is_some())?;
-    let mirrored = topic.mirror.as_ref().filter(|it| it.watch == SourceWatch::Unchanged)?;
-    let index = u32::try_from(place.partition).ok()?;
-    let known = topic.partition(index)?.mirror.as_ref()?;
-    let mirror_end = match &known.seal {
-        Some(seal) => seal.copied_end,
-        None if mirrored.state == MirrorState::Promoted => return None,
-        None => status.partition(topic.id.partition(index)).filter(|it| !it.stopped)?.end?,
-    };
-    let offset = u64::try_from(committed.offset).ok()?;
-    Some(SourceOffset {
-        topic: topic.name.to_string(),
-        topic_id: topic.id.bytes(),
-        partition: place.partition,
-        offset,
-        leader_epoch: committed.leader_epoch,
-        metadata: committed.metadata,
-        // Then it changes only if the copied offset does.
-        mirror_end: mirror_end.min(offset),
-        shared_end: known.shared_end,
-    })
+    group: &str,
+    item: Item,
+    number: u64,
+) -> Result<CopyOutcome, String> {
+    match item {
+        Item::Offsets(offsets) => {
+            scan.host
+                .call_coordinator(group, CopyOffsets { group: group.into(), number, offsets })
+                .await
+        }
+        Item::State(..) if !scan.image.has_level(JOB_LEVEL) => {
+            Err(format!("that needs cluster version {JOB_LEVEL}; run `synod cluster upgrade`"))
+        }
+        Item::State(key, state) => {
+            match scan.host.call_coordinator(group, CopyState { key, number, state }).await? {
+                Ok(true) => Ok(CopyOutcome::Copied),
+                Ok(false) => Ok(CopyOutcome::InUse),
+                Err(error) => Err(error.to_string()),
+            }
+        }
+    }
 }

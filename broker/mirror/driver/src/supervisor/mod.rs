@@ -1,9 +1,13 @@
 //! Scans a source from the controller's broker, and copies everything but records.
 
+mod barrier;
 mod check;
 mod groups;
+mod positions;
 mod promotion;
+mod schedules;
 mod security;
+mod selection;
 mod settings;
 mod topics;
 
@@ -21,9 +25,10 @@ use synod_wire::ErrorCode;
 use synod_wire::mirror::{MirrorState, MirrorStatus};
 use tokio::time::{Instant, timeout};
 
+use self::barrier::Barrier;
 pub(super) use self::check::check;
 use self::groups::Groups;
-pub(super) use self::topics::Selection;
+pub(super) use self::selection::Selection;
 use super::Task;
 use super::host::Host;
 use super::link::{Link, fault};
@@ -44,7 +49,8 @@ pub(super) fn start(host: &Rc<Host>, mirror: &Arc<Mirror>, link: &Rc<Link>) -> T
     host.hub().status().findings.remove(&mirror.id);
     let (host, id, link) = (host.clone(), mirror.id, link.clone());
     let locator = Locator::new(link.clone());
-    Task::spawn(Supervisor { host, id, link, locator, groups: Groups::default() }.run())
+    let (barrier, groups) = Default::default();
+    Task::spawn(Supervisor { host, id, link, locator, barrier, groups }.run())
 }
 
 /// What a scan has found wrong.
@@ -66,6 +72,7 @@ impl Notes {
 }
 
 fn shortened(mut lines: Vec<String>) -> Vec<String> {
+    lines.dedup();
     if lines.len() > LISTED_COUNT {
         let more = lines.split_off(LISTED_COUNT).len();
         lines.push(format!("and {more} more"));
@@ -109,6 +116,7 @@ struct Supervisor {
     id: u64,
     link: Rc<Link>,
     locator: Locator,
+    barrier: Barrier,
     groups: Groups,
 }
 
@@ -123,7 +131,9 @@ impl Supervisor {
                 Err(fault) => notes.problems.push(fault.reason),
                 Ok(()) if promotion::is_due(&image, mirror) => findings.scans += 1,
                 Ok(()) => {
-                    findings.scans += 1;
+                    // `mirror status --wait` counts the scans that are stored, or have failed.
+                    findings.scans +=
+                        u64::from(!self.barrier.is_holding() || !notes.problems.is_empty());
                     pause = (began.elapsed() * PAUSE_FACTOR).clamp(LEAST_PAUSE, LONGEST_PAUSE);
                 }
             }
@@ -167,17 +177,21 @@ impl Supervisor {
         let (is_final, number) = (promotion::is_due(image, mirror), host.next_scan(image));
         link.describe(&[]).await?;
         let written = promotion::written(&mut self.locator, image, mirror).await;
-        let groups = groups::read(link, selection, is_final, notes).await?;
+        let (groups, mut read) = positions::read(link, selection, is_final, notes).await?;
+        read.extend(schedules::read(link, image, mirror, notes).await);
         let reverse = reverse_mirrors(link, image).await?;
         let source = link.topics().await?;
         let scan = &Scan { host, link, image, mirror, selection, source, reverse };
         promotion::watch(scan, written, notes).await;
-        self.groups.copy(scan, groups, (number, is_final), notes).await;
+        let (queues, status) = (settings::queues(scan, &read), &host.status().await);
+        let passed = self.barrier.pass(scan, status, read, notes).await?;
+        self.groups.copy((scan, status), (&groups, passed), (number, is_final), notes).await;
         // Conflicts do not hold up the promotion of other topics.
         let mut conflicts = Notes::default();
         if mirror.state != MirrorState::Promoted {
             topics::copy(scan, &mut conflicts).await?;
             settings::copy(scan, notes).await?;
+            settings::copy_queues(scan, queues, notes).await?;
             security::copy(scan, notes).await?;
         }
         let is_whole = mirror.state == MirrorState::Draining;

@@ -17,7 +17,7 @@ fn topics_in<'a>(image: &'a MetadataImage, mirror: &Mirror, state: MirrorState) 
     topics
 }
 
-fn seal(partition: &PartitionImage) -> Option<&Seal> {
+pub(super) fn seal(partition: &PartitionImage) -> Option<&Seal> {
     partition.mirror.as_ref()?.seal.as_ref()
 }
 

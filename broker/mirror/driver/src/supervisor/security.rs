@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use synod_client::Error;
-use synod_client::admin::QuotaEntity;
+use synod_client::admin::{ConfigResource, QuotaEntity};
 use synod_mirror::Fault;
 use synod_node::controller::mirrors::{MirrorRequest, fingerprint};
 use synod_node::controller::request::{AlterSecurity, SecurityItem};
@@ -12,13 +12,15 @@ use synod_node::security::{AUDIT, Change, Entity, Named, Quota, QuotaKey, Secret
 use synod_node::text::shown;
 use synod_server::random_id;
 use synod_wire::ErrorCode;
-use synod_wire::mirror::{MirrorSettings, MirrorState};
+use synod_wire::mirror::{MirrorSettings, MirrorState, SourceQuery};
 use synod_wire::security::{Acl, Operation, Permission};
 
 use super::{Notes, Scan};
 
 /// Most changes in one request to the controller.
 const CHANGE_COUNT: usize = 1000;
+
+const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 
 const LOOP: &str = "the source copies them from this cluster too, so a removed one could come back";
 
@@ -41,6 +43,9 @@ pub(super) async fn read(
         false if is_looped(|it| it.skip_quotas) => Err(LOOP.to_owned()),
         false => optional(admin.quotas().await),
     };
+    if let Ok(Some(_)) = acls {
+        compare_enforcement(scan, notes).await?;
+    }
     let acls = acls.map_err(|it| notes.problem("ACLs", it + "; fix that, or pass --skip-acls"));
     let quotas =
         quotas.map_err(|it| notes.problem("quotas", it + "; fix that, or pass --skip-quotas"));
@@ -58,6 +63,32 @@ pub(super) async fn read(
         .collect()
     });
     Ok([acls, quotas])
+}
+
+/// For a source that enforces ACLs, warns if the same ACLs allow something else here.
+async fn compare_enforcement(scan: &Scan<'_>, notes: &mut Notes) -> Result<(), Fault> {
+    let local = scan.host.acl_config();
+    if !local.enabled {
+        notes.warn("ACLs", "the source enforces them, but this cluster does not; set acl.enabled");
+        return Ok(());
+    }
+    let mut allows = scan.link.query(&SourceQuery::AllowsWithoutAcl).await?;
+    if let (None, Some(broker)) = (allows, scan.source.brokers().next()) {
+        let settings =
+            scan.link.admin().await?.describe_config(&ConfigResource::Broker(broker.id)).await;
+        // Kafka lists the setting only if it is set, and may hide its value.
+        allows =
+            settings.ok().and_then(|all| match all.iter().find(|it| it.name == ALLOW_EVERYONE) {
+                Some(setting) => setting.value.as_ref().map(|it| it.eq_ignore_ascii_case("true")),
+                None => Some(false),
+            });
+    }
+    if allows != Some(local.allow_without_rules) {
+        let (there, here) =
+            (allows.map_or("hidden".into(), |it| it.to_string()), local.allow_without_rules);
+        notes.warn("ACLs", format!("{ALLOW_EVERYONE} is {there} at the source, and {here} here"));
+    }
+    Ok(())
 }
 
 /// `None` if the source has no such thing.

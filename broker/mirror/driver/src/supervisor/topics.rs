@@ -2,48 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use regex_lite::Regex;
 use synod_client::cluster::Topic;
 use synod_mirror::Fault;
 use synod_node::controller::Ask;
 use synod_node::controller::mirrors::{MirrorRequest, SourceTopic};
 use synod_node::controller::request::{CreatePartitions, MorePartitions, NewTopic};
-use synod_node::metadata::{TopicId, TopicImage, is_internal};
+use synod_node::metadata::{TopicId, TopicImage};
 use synod_node::text::shown;
-use synod_server::{compile_name_regex, random_topic_id};
-use synod_wire::mirror::{MirrorSettings, MirrorState, MirroredTopicStatus};
+use synod_server::random_topic_id;
+use synod_wire::mirror::{MirrorState, MirroredTopicStatus, SourceQuery};
 
 use super::{Notes, Scan, settings};
 
 /// Most topics in one request to the controller.
 const TOPIC_COUNT: usize = 100;
-
-/// The topics and groups that a mirror's expressions select.
-pub(crate) struct Selection {
-    topics: Option<Regex>,
-    groups: Option<Regex>,
-}
-
-impl Selection {
-    pub(crate) fn new(settings: &MirrorSettings) -> Result<Selection, String> {
-        let compile = |what: &str, pattern: &Option<String>| {
-            let invalid = |error| format!("the regular expression for {what} is invalid: {error}");
-            pattern.as_deref().map(compile_name_regex).transpose().map_err(invalid)
-        };
-        let topics = compile("topics", &settings.topics)?;
-        Ok(Selection { topics, groups: compile("groups", &settings.groups)? })
-    }
-
-    fn has_topic(&self, topic: &Topic) -> bool {
-        let name = &topic.name;
-        let matches = self.topics.as_ref().map_or(!name.starts_with("__"), |it| it.is_match(name));
-        matches && !topic.is_internal && !is_internal(name)
-    }
-
-    pub(super) fn has_group(&self, id: &str) -> bool {
-        self.groups.as_ref().is_none_or(|it| it.is_match(id))
-    }
-}
 
 /// For each partition: the end of the source's copy, and when that was last complete.
 type Shared = Vec<(u64, i64)>;
@@ -80,6 +52,11 @@ impl Scan<'_> {
 
 pub(super) fn plan<'a>(scan: &'a Scan<'_>, notes: &mut Notes) -> Plan<'a> {
     let (mut plan, copies) = (Plan::default(), scan.copies_at_source());
+    scan.selection.topics.warn_of_unused(
+        "--topics",
+        scan.source.topics().map(|it| &*it.name),
+        notes,
+    );
     let selected = scan.source.topics().filter(|it| scan.selection.has_topic(it));
     for topic in selected.filter(|it| !scan.mirror.excluded.contains(&*it.name)) {
         let Some(local) = scan.image.topic(&topic.name) else {
@@ -90,7 +67,7 @@ pub(super) fn plan<'a>(scan: &'a Scan<'_>, notes: &mut Notes) -> Plan<'a> {
             _ if local.mirror.as_ref().is_some_and(|it| it.mirror == scan.mirror.id) => continue,
             Some(copy) if copy.state != MirrorState::Promoted => {
                 "the source copies it from this cluster, so this would be a loop; promote it there \
-                 first, or leave it out with --topics"
+                 first, or leave it out with --exclude-topics"
             }
             Some(copy) if scan.mirror.settings.reverse => {
                 let shared = copy.partitions.iter();
@@ -102,7 +79,8 @@ pub(super) fn plan<'a>(scan: &'a Scan<'_>, notes: &mut Notes) -> Plan<'a> {
                 "the source once copied it from this cluster; pass --reverse to continue it here"
             }
             None => {
-                "a topic with this name exists here already; delete it, or leave it out with --topics"
+                "a topic with this name exists here already; delete it, or leave it out with \
+                 --exclude-topics"
             }
         };
         notes.problem(format!("topic {}", shown(&topic.name)), reason);
@@ -122,13 +100,14 @@ pub(super) async fn copy(scan: &Scan<'_>, notes: &mut Notes) -> Result<(), Fault
             configs: configs.collect(),
             ..NewTopic::with_defaults(id, &*topic.name)
         };
-        added.push(SourceTopic { topic: new, source_id: source_id(topic), shared: None });
+        added.push(SourceTopic::new(new, source_id(topic)));
     }
-    added.extend(reversed.into_iter().map(|(topic, id, shared)| SourceTopic {
-        topic: NewTopic::with_defaults(id, &*topic.name),
-        source_id: source_id(topic),
-        shared: Some(shared),
-    }));
+    for (topic, id, shared) in reversed {
+        let query = SourceQuery::CopiedEpochs { topic: topic.name.to_string() };
+        let epochs = scan.link.query(&query).await?.unwrap_or_default();
+        let known = SourceTopic::new(NewTopic::with_defaults(id, &*topic.name), source_id(topic));
+        added.push(SourceTopic { shared: Some(shared), epochs, ..known });
+    }
     for topics in added.chunks(TOPIC_COUNT) {
         let request = MirrorRequest::AddTopics(scan.mirror.id, topics.to_vec());
         let names = topics.iter().map(|it| it.topic.name.as_str());

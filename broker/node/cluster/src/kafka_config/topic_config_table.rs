@@ -1,10 +1,10 @@
 //! The table of topic settings: one row per name that Kafka's tools know.
 
-use super::config_key::{ConfigKey, ConfigType, Effect, MAX, Rule, Synonym};
-use crate::metadata::error::{AdminError, AdminErrorKind};
-
 use ConfigType::{Boolean, Double, Int, List, Long, String};
 use Effect::{Acts, Kept};
+
+use super::config_key::{ConfigKey, ConfigType, Effect, MAX, Rule, Synonym};
+use crate::metadata::error::{AdminError, AdminErrorKind};
 
 const HOUR_MS: i64 = 3_600_000;
 const MINUTE_MS: i64 = 60_000;
@@ -62,7 +62,7 @@ const CODECS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "prod
 
 /// The settings that Kafka 4.3 does not have. Tools are told of one only where it is set.
 pub static EXTRA_TOPIC_KEYS: &[&ConfigKey] =
-    &[&DEAD_LETTERS_ENABLE, &DELETION_PROTECTION, &FENCE_LOCK, &SCHEDULE_TARGET];
+    &[&DEAD_LETTERS_ENABLE, &DELETION_PROTECTION, &FENCE_LOCK, &SCHEDULE_PAUSED, &SCHEDULE_TARGET];
 
 /// Kafka 4.4's permission to write dead letters to a topic.
 pub static DEAD_LETTERS_ENABLE: ConfigKey = key!(
@@ -104,6 +104,16 @@ static SCHEDULE_TARGET: ConfigKey = key!(
     [],
     "The topic to which each record is appended when it is due, by its header synod-deliver-at \
      or synod-delay. It implies message.timestamp.type=LogAppendTime."
+);
+
+/// Stops scheduled delivery.
+pub static SCHEDULE_PAUSED: ConfigKey = key!(
+    "schedule.paused",
+    Boolean = "false",
+    Rule::Any,
+    Acts,
+    [],
+    "Whether due records wait instead of being delivered. Retention keeps them."
 );
 
 /// All rows that Kafka has, ordered by name.

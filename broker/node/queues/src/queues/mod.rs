@@ -21,6 +21,7 @@ mod calls;
 mod context;
 mod dead_letters;
 mod encoding;
+mod export;
 mod fetch;
 mod key_order;
 mod linger;
@@ -41,6 +42,7 @@ mod update;
 mod waiting;
 
 pub use calls::{Change, Receive, Receiver, Resume, Update, Updated, Watch};
+pub use export::exported;
 pub use fetch::{Acquired, AcquiredRange, Fetch, FetchLimits, Fetched, Worker};
 pub use receipts::{Receipt, ReceiptKey};
 pub use request::{Ack, AckKind, Action, Description, QueueError, QueueRequest};

@@ -371,6 +371,9 @@ impl Leader {
         if assigned.is_none_or(|it| it.round < self.round()) {
             return Err("the metadata is out of date".into());
         }
+        if context.image.topic_by_id(TopicId::of(key)).is_some_and(|it| super::is_paused(it)) {
+            return Err("schedule.paused is set".into());
+        }
         let name = config.schedule_target.as_deref().unwrap_or_default();
         let topic = context.image.topic(name).filter(|topic| !topic.partitions.is_empty());
         let topic = topic.ok_or_else(|| format!("the target topic {name} does not exist"))?;

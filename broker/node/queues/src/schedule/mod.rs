@@ -40,4 +40,5 @@ mod tail;
 mod tests;
 
 pub use query::CountPending;
-pub use service::kind;
+pub use service::{is_paused, kind};
+pub use store::exported;

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use synod_cluster::metadata::named;
+use synod_cluster::kafka_config::topic_config_table::SCHEDULE_PAUSED;
+use synod_cluster::metadata::{TopicImage, named};
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_cluster::state_log::Unserved;
 use synod_replica::attached::{Attached, AttachedKind, Context, Next};
@@ -24,7 +25,8 @@ const BLOCKED_MS: u64 = 3000;
 /// The scheduler, for a shard's list of attached services.
 pub fn kind(budget: Arc<Budget>) -> AttachedKind {
     AttachedKind::on_topics(
-        |config| config.schedule_target.is_some(),
+        // A mirror gets the deliveries of its source's scheduler.
+        |config| config.schedule_target.is_some() && config.mirror.is_none(),
         move |port, context| Scheduler {
             view: context.view.clone(),
             tail: Tail::new(port.clone(), Charge::new(&budget)),
@@ -34,6 +36,11 @@ pub fn kind(budget: Arc<Budget>) -> AttachedKind {
             is_blocked: false,
         },
     )
+}
+
+/// Whether `schedule.paused` is set.
+pub fn is_paused(topic: &TopicImage) -> bool {
+    topic.configs.get(SCHEDULE_PAUSED.name).is_some_and(|it| it == "true")
 }
 
 #[derive(Debug)]

@@ -2,7 +2,8 @@
 
 use synod_cluster::metadata::TopicId;
 use synod_groups::groups::partition_state::{
-    PartitionState, ReadState, SCHEDULE_GROUP, StateError, StateKey, StateRead, WriteState,
+    PartitionState, ReadState, SCHEDULE_GROUP, StateCounts, StateError, StateKey, StateRead,
+    WriteState,
 };
 use synod_log::key::PartitionKey;
 use synod_replica::attached::Context;
@@ -13,6 +14,16 @@ use super::progress::Progress;
 
 pub(super) fn state_key(key: PartitionKey) -> StateKey {
     StateKey { group: SCHEDULE_GROUP.into(), topic: TopicId::of(key), partition: key.partition }
+}
+
+/// The progress for a copy of the log in another cluster, which has other rounds. That cluster does
+/// not know the target's id, so it repeats the deliveries in the outbox. They are counted as
+/// retrying. `None` if the state is malformed.
+pub fn exported(state: &PartitionState) -> Option<PartitionState> {
+    let progress = Progress { rounds: Default::default(), ..Progress::decode(&state.data)? };
+    let retrying = progress.outbox.iter().map(|it| it.records.len() as u64).sum();
+    let counts = StateCounts { retrying, ..StateCounts::default() };
+    Some(PartitionState { start_offset: state.start_offset, data: progress.encode(), counts })
 }
 
 /// What a call has achieved.

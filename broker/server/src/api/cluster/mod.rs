@@ -9,5 +9,6 @@ pub(super) mod describe_quorum;
 pub(super) mod elect_leaders;
 pub(super) mod list_connections;
 pub(super) mod list_partition_reassignments;
+pub(crate) mod mirror_source;
 pub(super) mod mirrors;
 pub(super) mod operate_cluster;

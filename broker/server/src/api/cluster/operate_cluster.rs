@@ -15,7 +15,7 @@ use synod_wire::messages::update_features::{
 use synod_wire::{ApiKey, ErrorCode, RequestHeader, Str, Uuid};
 use tokio::time::{Instant, sleep};
 
-use super::{activity, list_connections, mirrors};
+use super::{activity, list_connections, mirror_source, mirrors};
 use crate::api::api_versions::finalized;
 use crate::api::error_codes::of_admin_error;
 use crate::api::security::access_keys;
@@ -47,6 +47,11 @@ pub(crate) async fn handle(
         if let Ok(command) = serde_json::from_str(&request.operation) {
             return Box::pin(deleted_topics::handle(context, header, command, request.dry_run))
                 .await;
+        }
+        if let Ok(query) = serde_json::from_str(&request.operation) {
+            return queues::commands::respond(
+                Box::pin(mirror_source::handle(&looking, query)).await,
+            );
         }
         if !request.dry_run
             && let Ok(command) = serde_json::from_str(&request.operation)

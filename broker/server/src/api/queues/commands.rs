@@ -21,7 +21,11 @@ pub(crate) async fn handle(
     header: &RequestHeader,
     command: Command,
 ) -> Result<Bytes, Refusal> {
-    match run(context, header, command).await {
+    respond(run(context, header, command).await)
+}
+
+pub(crate) fn respond(result: Result<Value, JobError>) -> Result<Bytes, Refusal> {
+    match result {
         Ok(response) => Ok(response.to_string().into()),
         Err(error) => Err((error.code(), Some(error.to_string().into()))),
     }

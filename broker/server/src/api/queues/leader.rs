@@ -95,20 +95,29 @@ pub(crate) async fn pending(
     repeat(broker, key, || CountPending(id.clone()), ready).await
 }
 
-/// A group's stored state of a partition. Without one, all records are unfinished.
+/// A group's stored state of a partition.
+pub(crate) async fn stored(
+    broker: &Broker,
+    group: &str,
+    key: PartitionKey,
+) -> Result<Option<PartitionState>, JobError> {
+    let (topic, partition) = (TopicId::of(key), key.partition);
+    let peek = || PeekState { key: StateKey { group: group.into(), topic, partition } };
+    Ok(match broker.calls().group_coordinator(group) {
+        Some(coordinator) => {
+            repeat(broker, coordinator, peek, |it| it.map_err(unavailable)).await?
+        }
+        None => None,
+    })
+}
+
+/// Without a stored state, all records are unfinished.
 pub(crate) async fn summary(
     broker: &Broker,
     group: &str,
     key: PartitionKey,
 ) -> Result<Summary, JobError> {
-    let (topic, partition) = (TopicId::of(key), key.partition);
-    let peek = || PeekState { key: StateKey { group: group.into(), topic, partition } };
-    let state: Option<PartitionState> = match broker.calls().group_coordinator(group) {
-        Some(coordinator) => {
-            repeat(broker, coordinator, peek, |it| it.map_err(unavailable)).await?
-        }
-        None => None,
-    };
+    let state = stored(broker, group, key).await?;
     let summary =
         Summary::new(&state.unwrap_or_default(), offsets(broker, key).await?, clock::now());
     summary.ok_or_else(|| unavailable("cannot decode the queue's state; reset its offsets"))

@@ -10,6 +10,7 @@
 
 mod added;
 mod calls;
+mod copied;
 mod record;
 mod reminders;
 mod request;
@@ -17,6 +18,7 @@ mod rules;
 mod service;
 
 pub use calls::{ReadOffsets, ReadTopics};
+pub use copied::CopyState;
 pub use record::{PartitionState, StateCounts, StateRecord, StoredState};
 pub(super) use reminders::Reminders;
 pub use reminders::ResumeDeadLetters;

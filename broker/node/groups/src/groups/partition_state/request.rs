@@ -8,6 +8,7 @@ use synod_cluster::reply::Reply;
 use synod_log::key::PartitionKey;
 use synod_wire::Str;
 
+use super::CopyState;
 use super::record::{PartitionState, StoredState};
 use crate::groups::error::GroupError;
 
@@ -20,6 +21,7 @@ pub enum StateRequest {
     Read(ReadState, Reply<Result<StateRead, StateError>>),
     Write(WriteState, Reply<Result<(), StateError>>),
     Peek(PeekState, Reply<Result<Option<PartitionState>, StateError>>),
+    Copy(CopyState, Reply<Result<bool, StateError>>),
     /// Asks for all states of a group.
     Describe(Str, Reply<Result<States, GroupError>>),
     /// Changes states of a share group without members, and responds with those it had before.
@@ -31,6 +33,7 @@ impl StateRequest {
         match self {
             Self::Read(_, reply) => reply.send(Err(error.into())),
             Self::Write(_, reply) => reply.send(Err(error.into())),
+            Self::Copy(_, reply) => reply.send(Err(error.into())),
             Self::Peek(_, reply) => reply.send(Err(error.into())),
             Self::Describe(_, reply) | Self::Change(_, _, reply) => reply.send(Err(error)),
         }

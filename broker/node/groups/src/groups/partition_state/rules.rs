@@ -18,13 +18,13 @@ use crate::groups::state::{GroupFacts, GroupsState};
 /// Bytes of the record of a reset besides the group id, at most.
 const RESET_SIZE: usize = 80;
 
-type Outcome<R, E> = Result<(Vec<GroupRecord>, R), E>;
+pub(super) type Outcome<R, E> = Result<(Vec<GroupRecord>, R), E>;
 
 pub(super) fn stored<'a>(state: &'a GroupsState, key: &StateKey) -> Option<&'a StoredState> {
     state.group(&key.group)?.partitions.get(&key.partition_key()).map(|it| &**it)
 }
 
-fn is_share(facts: &GroupFacts) -> bool {
+pub(super) fn is_share(facts: &GroupFacts) -> bool {
     facts.group_type() == GroupType::Share
 }
 

@@ -1,7 +1,7 @@
 //! The coordinator's handling of requests for partition states.
 
 use super::request::{PeekState, StateError, StateRequest};
-use super::{is_reserved, rules};
+use super::{copied, is_reserved, rules};
 use crate::groups::coordinator::Coordinator;
 use crate::groups::error::GroupError;
 use crate::groups::record::GroupRecord;
@@ -22,6 +22,14 @@ impl Coordinator {
             StateRequest::Write(write, reply) => {
                 let group = write.key.group.clone();
                 self.update(group, reply, move |state| rules::write(state, write));
+            }
+            StateRequest::Copy(copy, reply) if self.groups.contains_key(&copy.key.group) => {
+                reply.send(Err(StateError::WrongGroupType));
+            }
+            StateRequest::Copy(copy, reply) => {
+                let (group, epoch) = (copy.key.group.clone(), self.new_state_epoch());
+                let image = self.modern.image.clone();
+                self.update(group, reply, move |state| copied::copy(state, copy, epoch, &image));
             }
             StateRequest::Peek(PeekState { key }, reply) => {
                 reply.send(Ok(rules::stored(self.state(), &key).and_then(|it| it.state.clone())));

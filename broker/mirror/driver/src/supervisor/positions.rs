@@ -1,0 +1,126 @@
+//! Reads how far the source's consumer groups, queues and schedules are.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::{StreamExt, stream};
+use synod_client::Error;
+use synod_client::admin::{Admin, ListedGroup, ShareOffset};
+use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
+use synod_client::consumer::CommittedOffset;
+use synod_mirror::Fault;
+use synod_node::groups::partition_state::{PartitionState, SCHEDULE_GROUP};
+use synod_node::text::shown;
+use synod_wire::mirror::SourceQuery;
+
+use super::{Notes, Selection};
+use crate::link::{Link, fault};
+
+/// Groups that are read or written at the same time.
+pub(super) const CONCURRENCY: usize = 32;
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Position {
+    Offset(CommittedOffset),
+    State(PartitionState),
+}
+
+/// By group and partition. Schedules have the group [`SCHEDULE_GROUP`].
+pub(super) type Positions = BTreeMap<(String, TopicPartition), Position>;
+
+pub(super) fn subject(group: &str) -> String {
+    match group {
+        SCHEDULE_GROUP => "scheduled delivery".into(),
+        _ => format!("group {}", shown(group)),
+    }
+}
+
+/// The selected groups and their positions. With `is_stable`, waits for transactions that commit
+/// offsets.
+pub(super) async fn read(
+    link: &Link,
+    selection: &Selection,
+    is_stable: bool,
+    notes: &mut Notes,
+) -> Result<(Vec<ListedGroup>, Positions), Fault> {
+    let admin = &link.admin().await?;
+    admin.cluster().refresh_metadata().await.map_err(fault)?;
+    let found = admin.reachable_groups().await;
+    for (broker, error) in &found.silent {
+        notes.problem(format!("groups of the source's broker {broker}"), error);
+    }
+    if !found.leaderless.is_empty() {
+        notes.problem("groups", "some have no coordinator at the source");
+    }
+    let (mut groups, mut positions) = (found.groups, Positions::new());
+    selection.groups.warn_of_unused("--groups", groups.iter().map(|it| &*it.id), notes);
+    groups.retain(|it| selection.has_group(&it.id) && it.id != SCHEDULE_GROUP);
+    let read = stream::iter(&groups).map(async |ListedGroup { id, protocol_type, .. }| {
+        let offsets = match is_stable {
+            _ if protocol_type == "share" => return read_queue(link, id).await,
+            true => admin.group_offsets(id).await,
+            false => admin.group_offsets_now(id).await,
+        };
+        let offsets = offsets.map_err(fault)?.into_iter();
+        Ok((offsets.map(|(at, it)| ((id.clone(), at), Position::Offset(it))).collect(), 0))
+    });
+    for (group, read) in groups.iter().zip(read.buffered(CONCURRENCY).collect::<Vec<_>>().await) {
+        match read {
+            Ok((read, 0)) => positions.extend(read),
+            Ok((read, count)) => {
+                positions.extend(read);
+                let reason = "finished records would run again here; empty the queue at the source";
+                notes.warn(subject(&group.id), format!("{count} {reason}"));
+            }
+            Err(fault) => notes.problem(subject(&group.id), fault.reason),
+        }
+    }
+    Ok((groups, positions))
+}
+
+/// Also returns how many finished records the positions do not cover.
+async fn read_queue(link: &Link, group: &str) -> Result<(Positions, i64), Fault> {
+    let (admin, mut positions) = (link.admin().await?, Positions::new());
+    let partitions =
+        Vec::from_iter(admin.share_group_offsets(group).await.map_err(fault)?.into_keys());
+    for topic in BTreeSet::from_iter(partitions.iter().map(|at| at.topic.to_string())) {
+        let query = SourceQuery::QueueStates { group: group.into(), topic: topic.clone() };
+        match link.query(&query).await? {
+            Some(states) => positions.extend(of_states(group, &topic, states)),
+            None => return read_starts(&admin, group, partitions).await.map_err(fault),
+        }
+    }
+    Ok((positions, 0))
+}
+
+/// Kafka reveals only the lag and a start offset, which trails the last acknowledgement. Without a
+/// lag, everything is finished up to an end that was read before.
+async fn read_starts(
+    admin: &Admin,
+    group: &str,
+    partitions: Vec<TopicPartition>,
+) -> Result<(Positions, i64), Error> {
+    let mut ends =
+        admin.cluster().list_offsets(partitions, OffsetSpec::End, Isolation::ReadCommitted).await;
+    let (mut positions, mut uncovered) = (Positions::new(), 0i64);
+    for (at, found) in admin.share_group_offsets(group).await? {
+        let ShareOffset { start_offset: Some(mut start @ 0..), lag, .. } = found? else { continue };
+        let end = ends.remove(&at).transpose()?.flatten().map_or(start, |it| it.offset.max(start));
+        match lag {
+            Some(0) => start = end,
+            Some(lag @ 1..) => uncovered = uncovered.saturating_add((end - start - lag).max(0)),
+            _ => {}
+        }
+        let state = PartitionState { start_offset: start.cast_unsigned(), ..Default::default() };
+        positions.insert((group.into(), at), Position::State(state));
+    }
+    Ok((positions, uncovered))
+}
+
+pub(super) fn of_states(
+    group: &str,
+    topic: &str,
+    states: Vec<Option<PartitionState>>,
+) -> Positions {
+    let key = |index| (group.to_owned(), TopicPartition::new(topic, index));
+    (0..).zip(states).filter_map(|(index, it)| Some((key(index), Position::State(it?)))).collect()
+}

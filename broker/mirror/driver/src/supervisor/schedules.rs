@@ -1,0 +1,64 @@
+//! The progress of the source's scheduled topics, and the conditions for their promotion.
+
+use synod_node::groups::partition_state::{PartitionState, SCHEDULE_GROUP};
+use synod_node::metadata::MetadataImage;
+use synod_node::metadata::mirror::{Mirror, SourceWatch};
+use synod_node::text::shown;
+use synod_wire::mirror::{MirrorState, SourceQuery};
+use synod_wire::schedule::TARGET;
+
+use super::positions::{Positions, of_states};
+use super::{Notes, promotion};
+use crate::link::Link;
+
+pub(super) async fn read(
+    link: &Link,
+    image: &MetadataImage,
+    mirror: &Mirror,
+    notes: &mut Notes,
+) -> Positions {
+    let mut positions = Positions::new();
+    for (topic, mirrored) in image.mirrored_topics(mirror.id) {
+        let target = topic.configs.get(TARGET).filter(|_| mirrored.watch != SourceWatch::Reversed);
+        let Some(target) = target.filter(|it| !it.is_empty()) else { continue };
+        let target = image.topic(target).and_then(|it| it.mirror.as_ref());
+        let target = target.filter(|it| it.mirror == mirror.id).map(|it| it.state);
+        let (subject, state) = (format!("topic {}", shown(&topic.name)), mirrored.state);
+        let query = SourceQuery::ScheduleStates { topic: topic.name.to_string() };
+        let (is_paused, states): (bool, Vec<Option<PartitionState>>) =
+            match link.query(&query).await {
+                Ok(Some(found)) => found,
+                _ if state == MirrorState::Promoted => continue,
+                failed => {
+                    let old =
+                        "to copy the progress of its schedules, the source needs cluster version 8";
+                    notes.problem(subject, failed.err().map_or(old.into(), |it| it.reason));
+                    continue;
+                }
+            };
+        let has_pending = topic.partitions.iter().zip(&states).any(|(partition, progress)| {
+            let start = progress.as_ref().map_or(0, |it| it.start_offset);
+            promotion::seal(partition).is_some_and(|seal| start < seal.copied_end)
+        });
+        if has_pending && !is_paused {
+            let reason = "the source delivers its pending records too";
+            notes.warn(&subject, format!("{reason}; set schedule.paused=true on the topic there"));
+        }
+        let is_delivering = states.iter().flatten().any(|it| it.counts.retrying > 0);
+        match (state, target) {
+            (MirrorState::Promoted | MirrorState::FailingOver, _) => continue,
+            // The source's further deliveries do not reach this cluster.
+            (_, Some(MirrorState::Promoted | MirrorState::FailingOver)) => continue,
+            (_, Some(other)) if other != state => {
+                notes.problem(subject, "promote it together with its schedule.target")
+            }
+            (MirrorState::Draining, _) if is_delivering => {
+                notes.problem(subject, "the source has not finished delivering its due records")
+            }
+            (_, None) => notes.warn(subject, "its schedule.target is not a topic of this mirror"),
+            _ => {}
+        }
+        positions.extend(of_states(SCHEDULE_GROUP, &topic.name, states));
+    }
+    positions
+}
