@@ -13,7 +13,8 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
-from java_client import HERE, ROOT, Cluster, kafka_jars, start_cluster, systems
+import maven
+from java_client import HERE, Cluster, kafka_jars, start_cluster, systems
 
 RECORD_SIZE = 1024
 PARTITIONS = 12
@@ -104,19 +105,6 @@ def copy_by_mirror(old: Cli, new: Cli, records: int) -> Figures:
     return figures
 
 
-def mirror_maker_class_path() -> str:
-    jars = kafka_jars()
-    version = next(jars.glob("kafka-clients-*")).stem.rsplit("-", 1)[1]
-    directory = ROOT / f"target/compare/mirror-maker-{version}"
-    for name in ["connect-mirror", "connect-mirror-client"]:
-        if not (directory / f"{name}-{version}.jar").exists():
-            goal = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy"
-            artifact = f"-Dartifact=org.apache.kafka:{name}:{version}"
-            command = ["mvn", "-q", "-B", goal, artifact, f"-DoutputDirectory={directory}"]
-            subprocess.run(command, check=True, stdout=2)
-    return f"{jars}/*:{directory}/*"
-
-
 def copy_by_mirror_maker(old: Cli, new: Cli, records: int, name: str, work: Path) -> Figures:
     """Its memory is that of its own process. `name` selects settings, and names the source."""
     factors = ["config.storage", "offset.storage", "status.storage", "offset-syncs.topic"]
@@ -138,7 +126,7 @@ def copy_by_mirror_maker(old: Cli, new: Cli, records: int, name: str, work: Path
     path = work / f"{name}.properties"
     path.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
     logging = f"-Dlog4j2.configurationFile=file:{HERE}/log4j2.properties"
-    java = ["java", *MIRROR_MAKER_JVM, logging, "-cp", mirror_maker_class_path()]
+    java = ["java", *MIRROR_MAKER_JVM, logging, "-cp", maven.class_path("mirror_maker")]
     command = [*java, "org.apache.kafka.connect.mirror.MirrorMaker", str(path), "--clusters", "new"]
     with (work / f"{name}.log").open("wb") as log:
         process = subprocess.Popen(command, stdout=log, stderr=log)

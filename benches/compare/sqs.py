@@ -19,8 +19,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import maven
 import serve
-from java_client import ROOT, number, print_rows
+from java_client import number, print_rows
 
 CLIENTS = 64
 BODY = "x" * 1024
@@ -165,12 +166,7 @@ def start_synod(stack: ExitStack, synod: Path, parent: Path) -> Server:
 
 
 def elasticmq() -> list[str | Path]:
-    source, jars = Path(__file__).with_name("elasticmq"), ROOT / "target/compare/elasticmq"
-    if not jars.exists():
-        goal = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
-        command = ["mvn", "-q", "-B", goal, f"-DoutputDirectory={jars}"]
-        subprocess.run(command, cwd=source, check=True, stdout=2)
-    return ["java", "-cp", f"{jars}/*", source / "Server.java"]
+    return ["java", "-cp", maven.class_path("elasticmq"), maven.HERE / "elasticmq/Server.java"]
 
 
 def main() -> None:
