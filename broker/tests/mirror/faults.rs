@@ -138,7 +138,8 @@ fn each_lost_part_of_the_source_stops_its_partition_and_no_other() {
 
     new.run("mirror alter old --skip-deleted");
     new.run("topic delete recreated truncated --yes");
-    new.run("mirror failover old deleted --yes");
+    let (is_done, _, warnings) = new.attempt("mirror failover old deleted --yes", "");
+    assert!(is_done && warnings.contains("deleted-0: the source no longer has"), "{warnings}");
     new.until("mirror status", "mirroring, 5 topics, no lag");
     new.catch_up();
     for topic in ["trimmed", "recreated", "truncated"] {

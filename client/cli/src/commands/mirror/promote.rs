@@ -7,11 +7,11 @@ use jiff::Timestamp;
 use synod_client_core::admin::Admin;
 use synod_wire::mirror::{MirrorOperation, MirrorState, MirrorStatus};
 
-use super::status::{find, is_scanned, print_notes, wait};
+use super::status::{find, is_scanned, print_notes, problems, wait};
 use crate::access::admin_args::AdminArgs;
 use crate::access::connect::parse_timeout;
 use crate::terminal::amounts::counted;
-use crate::terminal::output::{Failure, print, print_table, shown};
+use crate::terminal::output::{Failure, complain, print, print_table, shown};
 use crate::terminal::prompt::confirm;
 
 /// The options of `synod mirror promote` and `synod mirror failover`.
@@ -103,6 +103,8 @@ pub(super) async fn promote(mut args: PromoteArgs) -> Result<(), Failure> {
 /// It always waits, because what was lost is known only at the end.
 pub(super) async fn fail_over(mut args: PromoteArgs) -> Result<(), Failure> {
     let consequence = |topics, mirror: &MirrorStatus| {
+        // The counts do not cover a topic that was never copied, or a source that has diverged.
+        problems(mirror).take(100).for_each(|it| complain(&format!("warning: {it}")));
         format!(
             "This ends the copying of {topics} now, and aborts their open transactions. They will \
              lack {} that the source is known to have, and all that it has got since its last \
