@@ -27,7 +27,7 @@ impl Session {
         Target::leader(&self.context.image(), key, 0).is_some()
     }
 
-    /// Asks one partition after the other, because records that it locked and then discarded would
+    /// Tries one partition after the other, because records that it locked and then discarded would
     /// count as delivered.
     pub(super) async fn receive_jobs(
         &self,

@@ -1,4 +1,4 @@
-//! The call that asks a scheduled partition's leader about its pending records.
+//! The call that counts the pending records at a scheduled partition's leader.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -8,7 +8,7 @@ use synod_log::key::PartitionKey;
 use synod_replica::calls::{Call, Calls};
 
 /// Counts the pending records: all, or those with a schedule id. The response is `None` while the
-/// leader cannot tell. Brokers serve it from cluster version 8.
+/// leader's index is behind. Brokers serve it from cluster version 8.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CountPending(pub Option<Bytes>);
 
