@@ -166,6 +166,20 @@ mod tests {
     }
 
     #[test]
+    fn repair_may_reveal_a_batch_after_the_faulty_tail_unless_the_log_was_truncated() {
+        for (end, is_allowed) in [(6, true), (2, false)] {
+            let mut corruption = Corruption::default();
+            corruption.note_refused(NODE);
+            corruption.note_end(NODE, KEY, 7, false);
+            let faulty = Durable { log_end: 2, faulty_end: Some(6), ..Durable::default() };
+            corruption.recovered(NODE, KEY, &faulty).unwrap();
+            corruption.note_end(NODE, KEY, end, false);
+            let repaired = Durable { log_end: 7, ..Durable::default() };
+            assert_eq!(corruption.recovered(NODE, KEY, &repaired).is_ok(), is_allowed);
+        }
+    }
+
+    #[test]
     fn recovered_log_may_be_longer_only_after_a_failed_turn() {
         let found = Durable { log_end: 4, ..Durable::default() };
         for failed in [false, true] {
