@@ -92,3 +92,21 @@ fn lock_and_long_poll_survive_a_reassignment_and_a_killed_leader() {
     let again = receive(&one);
     assert_eq!((&again["id"], &again["delivery_count"]), (&held["id"], &json!(2)));
 }
+
+#[test]
+fn deduplication_id_survives_a_restart_of_all_brokers() {
+    let (args, timeout) = (["--set=groups.offsets_partitions=1"], Duration::from_secs(60));
+    let (mut brokers, _directory) = start_three(&args, timeout);
+    Cli(brokers.kafka(1).to_string()).run("queue create mail");
+    let send = |http: Option<&str>| {
+        Api::new(Http::new(http.expect("ready")))
+            .ok("POST /queues/mail/send?deduplication_id=one 1")
+    };
+    let first = send(brokers.http(1));
+    brokers.kill_all();
+    brokers.start_all(timeout).expect("they start");
+    for node in 1..=3 {
+        assert_eq!(send(brokers.http(node)), first);
+        Cli(brokers.kafka(1).to_string()).run("cluster health --wait=60");
+    }
+}

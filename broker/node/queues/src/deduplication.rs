@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use synod_cluster::limits::DECOMPRESSED_SIZE;
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_cluster::reply::Reply;
-use synod_cluster::state_log::{Request, Unserved};
+use synod_cluster::state_log::{Now, Request, Unserved};
 use synod_log::LogView;
 use synod_log::key::PartitionKey;
 use synod_replica::attached::{Attached, AttachedKind, Context, Next};
@@ -22,7 +22,7 @@ use synod_wire::ErrorCode;
 use synod_wire::batch::{BatchBuilder, Batches, Compression, ProducerStamp};
 use synod_wire::jobs::DEDUPLICATION_ID;
 
-const WINDOW_MS: i64 = 300_000;
+const WINDOW_MS: u64 = 300_000;
 
 /// Memory of one id.
 const ID_SIZE: u64 = 96;
@@ -84,29 +84,32 @@ fn hash(id: &[u8]) -> Id {
 struct Window {
     /// Never iterated.
     offsets: HashMap<Id, u64>,
-    /// With their timestamps, in the order of the log.
-    order: VecDeque<(i64, Id)>,
+    /// With the monotonic time at which each expires, in the order of the log.
+    order: VecDeque<(u64, Id)>,
 }
 
 impl Window {
-    fn insert(&mut self, id: Id, offset: u64, timestamp: i64) {
+    fn insert(&mut self, id: Id, offset: u64, expiry_ms: u64) {
         self.offsets.entry(id).or_insert_with(|| {
-            self.order.push_back((timestamp, id));
+            self.order.push_back((expiry_ms, id));
             offset
         });
     }
 
-    fn expire(&mut self, now_ms: i64) {
-        while let Some((_, id)) = self.order.front().filter(|it| it.0 < now_ms - WINDOW_MS) {
+    fn expire(&mut self, now_ms: u64) {
+        while let Some((_, id)) = self.order.front().filter(|it| it.0 < now_ms) {
             self.offsets.remove(id);
             self.order.pop_front();
         }
     }
 
-    /// Reads the ids of the window before `now_ms`, up to a number. It blocks.
-    fn read(log: &LogView, end: u64, now_ms: i64, max_count: usize) -> Option<Window> {
-        let mut window = Window::default();
-        let first = log.batch_for_timestamp((now_ms - WINDOW_MS).max(0), end).ok()?;
+    /// Reads the ids of the window before `now`, up to a number. It blocks.
+    ///
+    /// It trusts the clock even after a startup: a longer window would drop new jobs.
+    fn read(log: &LogView, end: u64, now: Now, max_count: usize) -> Option<Window> {
+        let (mut window, start_ms) =
+            (Window::default(), now.wall_ms.saturating_sub_unsigned(WINDOW_MS));
+        let first = log.batch_for_timestamp(start_ms.max(0), end).ok()?;
         let Some(first) = first.filter(|_| !is_planted(PlantedBug::DeduplicationIdsForgotten))
         else {
             return Some(window);
@@ -119,9 +122,10 @@ impl Window {
                 let records = batch.ok()?.records(DECOMPRESSED_SIZE).into_iter().flatten();
                 for record in records.map_while(Result::ok) {
                     let header = record.headers.iter().rfind(|it| &*it.0 == DEDUPLICATION_ID);
-                    if let Some((_, Some(id))) = header {
-                        let timestamp = record.timestamp.min(now_ms);
-                        window.insert(hash(id), record.offset.cast_unsigned(), timestamp);
+                    let left_ms = u64::try_from(record.timestamp.saturating_sub(start_ms));
+                    if let (Some((_, Some(id))), Ok(left_ms)) = (header, left_ms) {
+                        let expiry_ms = now.mono_ms + left_ms.min(WINDOW_MS);
+                        window.insert(hash(id), record.offset.cast_unsigned(), expiry_ms);
                     }
                 }
             }
@@ -197,7 +201,7 @@ impl Attached for Deduplicator {
             Some(Event::Read(Some(window))) => (self.window, self.phase) = (window, Phase::Ready),
             Some(Event::Appended(plan, reply, Ok(base))) => {
                 for (id, offset) in plan.new.iter().zip(base..) {
-                    self.window.insert(*id, offset, now.wall_ms);
+                    self.window.insert(*id, offset, now.mono_ms + WINDOW_MS);
                 }
                 self.respond(&plan, reply);
                 self.phase = Phase::Ready;
@@ -212,12 +216,11 @@ impl Attached for Deduplicator {
         let end = context.view.high_watermark();
         if matches!(self.phase, Phase::Deciding(offset) if offset <= end) {
             let (log, max_count) = (log.clone(), (self.charge.budget().limit / ID_SIZE) as usize);
-            self.caller
-                .spawn(move || Event::Read(Window::read(&log, end, now.earliest_ms(), max_count)));
+            self.caller.spawn(move || Event::Read(Window::read(&log, end, now, max_count)));
             self.phase = Phase::Busy;
         }
         while matches!(self.phase, Phase::Ready) {
-            self.window.expire(now.earliest_ms());
+            self.window.expire(now.mono_ms);
             self.charge.set(self.window.order.len() as u64 * ID_SIZE);
             match self.waiting.pop_front() {
                 Some(request) => self.append(request, context),
@@ -267,8 +270,8 @@ mod tests {
     #[test]
     fn id_keeps_its_first_offset_for_five_minutes() {
         let mut window = Window::default();
-        window.insert(hash(b"a"), 7, 1000);
-        window.insert(hash(b"a"), 8, 2000);
+        window.insert(hash(b"a"), 7, 1000 + WINDOW_MS);
+        window.insert(hash(b"a"), 8, 2000 + WINDOW_MS);
         window.expire(301_000);
         assert_eq!(window.offsets.get(&hash(b"a")), Some(&7));
         window.expire(301_001);

@@ -48,16 +48,21 @@ pub(crate) struct Messages {
     sent: BTreeMap<Bytes, u64>,
     /// A broker's time has been wrong, so a new leader may end locks early.
     had_wrong_clock: bool,
+    /// It has been wrong by minutes, so a new leader may take deduplication ids for expired.
+    had_distant_clock: bool,
 }
 
 impl Messages {
     pub(crate) fn note_clock(&mut self, now: Now, true_ms: i64) {
         self.had_wrong_clock |= !(now.earliest_ms()..=now.wall_ms).contains(&true_ms);
+        self.had_distant_clock |= now.wall_ms.abs_diff(true_ms) > 120_000;
     }
 
     pub(crate) fn sent(&mut self, id: Bytes, offset: u64) -> Checked {
         let first = *self.sent.entry(id.clone()).or_insert(offset);
-        demand(ORDER, first == offset, || format!("{id:?} is at {first} and at {offset}"))
+        demand(ORDER, first == offset || self.had_distant_clock, || {
+            format!("{id:?} is at {first} and at {offset}")
+        })
     }
 
     /// `key` is given if the queue is ordered.
@@ -154,7 +159,8 @@ impl Messages {
     /// A message's value is its deduplication id.
     pub(crate) fn check_end(&self, log: &Log) -> Checked {
         let ids = BTreeSet::from_iter(log.records.values().map(|it| &it.value));
-        demand(ORDER, ids.len() == log.records.len(), || "the log has an id twice".into())?;
+        let are_unique = ids.len() == log.records.len();
+        demand(ORDER, are_unique || self.had_distant_clock, || "the log has an id twice".into())?;
         let is_stored =
             |id, offset| log.records.get(offset).is_some_and(|it| it.value.as_ref() == Some(id));
         let lost = self.sent.iter().find(|(id, offset)| !is_stored(*id, *offset));
