@@ -208,7 +208,10 @@ impl Queue {
             attempts.count = UNLIMITED_DELIVERIES.min(attempts.count.saturating_add(1));
             self.order.iter_mut().for_each(|order| order.ready.remove(&offsets));
             let (holder, delivery, expiry_ms) = (holder.clone(), (now_ms, size), now_ms + lock_ms);
-            self.records.lock(offsets.clone(), Lock { holder, delivery, expiry_ms, attempts });
+            self.records.lock(
+                offsets.clone(),
+                Lock { is_inherited: false, holder, delivery, expiry_ms, attempts },
+            );
             match ranges.last_mut() {
                 Some(last)
                     if last.offsets.end == offsets.start

@@ -144,7 +144,8 @@ impl Records {
             } else if !is_planted(PlantedBug::LocksStoredAsFinished) {
                 let holder = holder(detail, &members)?;
                 let expiry_ms = due((detail.extra >> 2) * LOCK_UNIT_MS);
-                let lock = Lock { holder, delivery: (0, 0), expiry_ms, attempts };
+                let lock =
+                    Lock { is_inherited: true, holder, delivery: (0, 0), expiry_ms, attempts };
                 records.acquired.insert(offsets, lock);
             }
         }

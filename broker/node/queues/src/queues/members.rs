@@ -78,7 +78,7 @@ impl Records {
             AckKind::Renew => {
                 let holder = Holder::Member(member.clone(), Term::Long);
                 let expiry_ms = now_ms + settings.lock_duration_ms;
-                self.lock(part, Lock { holder, expiry_ms, ..lock });
+                self.lock(part, Lock { holder, expiry_ms, is_inherited: false, ..lock });
             }
         }
         true
@@ -95,7 +95,7 @@ impl Records {
         let is_all = is_planted(PlantedBug::AllLocksReleased);
         for (offsets, lock) in self.acquired.extract(|lock| lock.is_of(member) || is_all) {
             let mut attempts = lock.attempts;
-            if is_clean && attempts.uncounted < MAX_UNCOUNTED {
+            if (is_clean || lock.is_inherited) && attempts.uncounted < MAX_UNCOUNTED {
                 attempts.uncounted += 1;
                 self.undo_delivery(offsets, attempts);
             } else {
@@ -123,8 +123,7 @@ impl Records {
         }
         let short = Holder::Member(member.clone(), Term::Short);
         for (offsets, lock) in self.acquired.extract(|lock| lock.holder == short) {
-            let holder = Holder::Member(member.clone(), Term::Ending);
-            self.lock(offsets, Lock { holder, expiry_ms: lock.expiry_ms.min(end_ms), ..lock });
+            self.lock(offsets, Lock { expiry_ms: lock.expiry_ms.min(end_ms), ..lock });
         }
     }
 }

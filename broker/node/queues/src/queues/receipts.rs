@@ -75,7 +75,10 @@ impl Records {
             Outcome::Extend { lock_ms } => {
                 let expiry_ms = now_ms + lock_ms.unwrap_or(settings.lock_duration_ms);
                 let holder = Holder::Receive { id: 0, number: 0 };
-                self.lock(offsets, Lock { holder, delivery: (0, 0), expiry_ms, attempts });
+                self.lock(
+                    offsets,
+                    Lock { holder, delivery: (0, 0), expiry_ms, attempts, is_inherited: false },
+                );
             }
         }
         Ok(())

@@ -54,8 +54,6 @@ pub(super) enum Term {
     Short,
     /// It stays as it is. It was renewed, or the group's lock duration is long.
     Long,
-    /// It was short, and the member has fetched. It expires soon, and without being counted.
-    Ending,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,6 +62,9 @@ pub(super) struct Lock {
     /// When the delivery began, and how many records it had. Not stored.
     pub(super) delivery: (u64, u16),
     pub(super) expiry_ms: u64,
+    /// An earlier leader stored it, and may have failed to send the records. So the delivery to a
+    /// member counts only if that member acknowledges or renews it.
+    pub(super) is_inherited: bool,
     /// Including this delivery.
     pub(super) attempts: Attempts,
 }
@@ -220,7 +221,9 @@ impl Records {
         }
         for (offsets, lock) in self.acquired.extract(|lock| lock.expiry_ms <= now_ms) {
             match lock.holder {
-                Holder::Member(_, Term::Ending) => self.undo_delivery(offsets, lock.attempts),
+                Holder::Member(..) if lock.is_inherited => {
+                    self.undo_delivery(offsets, lock.attempts)
+                }
                 Holder::Member(..) => self.release(offsets, lock.attempts, None, settings, now_ms),
                 Holder::Receive { .. } => {
                     self.release(offsets, lock.attempts, Some(0), settings, now_ms);

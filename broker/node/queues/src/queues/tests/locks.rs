@@ -28,7 +28,29 @@ fn long_lock_survives_failovers_until_its_deadline() {
     world.pass(599_999);
     assert_eq!(world.fetch("b", 9), NONE);
     world.pass(1);
-    assert_eq!(count_of_next(&mut world), 2);
+    assert_eq!(world.fetch("b", 9), [1]);
+}
+
+#[test]
+fn delivery_before_a_failover_counts_only_if_its_member_confirms_it_to_the_new_leader() {
+    for lock_ms in [15_000, 600_000] {
+        for (is_renewed, is_killed) in [(false, false), (false, true), (true, false), (true, true)]
+        {
+            let mut world = World::new(|it| it.lock_duration_ms = lock_ms);
+            world.produce("-");
+            world.fetch("x", 1);
+            world.fail_over();
+            assert_eq!(world.fetch("b", 1), NONE);
+            if is_renewed {
+                world.ack("x", &[0], Renew);
+            }
+            match is_killed {
+                true => world.send(Action::Release { member: "x".into(), is_clean: false }),
+                false => world.pass(lock_ms),
+            }
+            assert_eq!(count_of_next(&mut world), 1 + u16::from(is_renewed));
+        }
+    }
 }
 
 #[test]
