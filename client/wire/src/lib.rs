@@ -59,6 +59,8 @@
 //!   nothing else, so the caller must know which version it fills a message for.
 
 pub mod assignor;
+#[doc(hidden)]
+pub mod backup;
 pub mod batch;
 pub mod consumer_protocol;
 pub mod deleted_topics;

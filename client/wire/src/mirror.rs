@@ -30,6 +30,8 @@ pub enum SourceQuery {
     ScheduleStates { topic: String },
     /// For each partition of a promoted topic: the last leader epoch that it has copied.
     CopiedEpochs { topic: String },
+    /// For each partition of a topic that has diverged: the offsets that its source lacks.
+    DivergentOffsets { topic: String },
     /// The setting `acl.allow_if_no_acl_found`.
     AllowsWithoutAcl,
 }
@@ -82,6 +84,8 @@ pub enum MirrorOperation {
     Failover(Vec<String>),
     /// Forgets the mirror. With `true`, its topics that are not promoted are deleted.
     Delete(bool),
+    /// Drops the records of a topic that the source of a reversed mirror lacks.
+    Rewind(String),
 }
 
 /// How far a mirrored topic is on its way to being writable.

@@ -138,6 +138,20 @@ pub enum PlantedBug {
     CopiedOverLiveGroup,
     /// A mirror continues after records that the source deleted before they were copied.
     DeletedRangeFilled,
+    /// The controller takes an upload from an old round, or one that skips a version.
+    LateUploadAccepted,
+    /// Local retention drops records whose upload is not decided.
+    TrimmedBeforeUpload,
+    /// Records of open transactions count as tiered.
+    UnstableRecordsTiered,
+    /// The cleanup deletes the objects of an upload in progress.
+    PendingUploadDeleted,
+    /// The cleanup deletes objects that only a backup needs.
+    BackupObjectDeleted,
+    /// Shards go on appending during a backup's cut.
+    CutWithoutPause,
+    /// A restore leaves out the markers of the transactions that were open.
+    RestoredTransactionsOpen,
     /// A marker that comes again ends the next transaction.
     LateMarkerObeyed,
     /// A batch may begin a transaction that its coordinator does not know of.

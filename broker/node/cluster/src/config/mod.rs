@@ -3,6 +3,7 @@
 mod groups;
 mod kv;
 mod memory;
+mod object_store;
 mod protection;
 mod security;
 mod sqs;
@@ -16,6 +17,7 @@ use std::time::Duration;
 pub use groups::GroupConfig;
 pub use kv::KvConfig;
 pub use memory::MemoryConfig;
+pub use object_store::{BackupConfig, ObjectStoreConfig};
 pub use security::{
     AclConfig, AuditConfig, ConsoleConfig, HttpConfig, ListenerConfig, OAuthConfig, PeersConfig,
     SaslConfig, TlsConfig,
@@ -54,6 +56,8 @@ pub struct Config {
     /// Where the SQS API is served. `None`: nowhere.
     pub sqs_listen: Option<HostPort>,
     pub sqs: SqsConfig,
+    pub object_store: ObjectStoreConfig,
+    pub backup: BackupConfig,
     /// The brokers that found the cluster, identical on each; any other broker joins through them.
     /// `None`: this broker alone.
     pub cluster: Option<Cluster>,
@@ -189,6 +193,8 @@ impl Default for Config {
             kv_listen: None,
             sqs_listen: None,
             sqs: SqsConfig::default(),
+            object_store: ObjectStoreConfig::default(),
+            backup: BackupConfig::default(),
             cluster: None,
             join: None,
             join_fallbacks: Vec::new(),
@@ -411,6 +417,7 @@ impl Config {
             problems.push(("sqs.tls", "false, unless tls.certificate is set".into()));
         }
         problems.extend(self.check_console());
+        problems.extend(self.check_object_store().map(|(key, expected)| (key, expected.into())));
         problems.extend(self.check_kv().map(|lacks| ("kv_listen", lacks.into())));
         problems
     }

@@ -3,9 +3,9 @@
 use super::ControllerContext;
 use crate::controller::request::{CompactionReport, DueCompaction, LedPartition};
 use crate::kafka_config::topic_config_table::topic_key;
-use crate::metadata::{
-    CompactionImage, MetadataImage, MetadataRecord, error::AdminError, record::COMPACTION_LEVEL,
-};
+use crate::metadata::error::AdminError;
+use crate::metadata::record::COMPACTION_LEVEL;
+use crate::metadata::{CompactionImage, MetadataImage, MetadataRecord};
 use crate::planted::{PlantedBug, is_planted};
 
 /// Takes in which replicas have compacted their logs, and decides the next compactions that leaders
@@ -28,6 +28,9 @@ pub fn compact(
         {
             records.push(MetadataRecord::CompactionDone { topic, partition, broker, time_ms });
         }
+    }
+    if image.catalog().state.job.as_ref().is_some_and(|it| it.holds_compaction) {
+        return (records, Ok(()));
     }
     for DueCompaction { led, end } in &report.due {
         let LedPartition { topic, partition, round } = *led;

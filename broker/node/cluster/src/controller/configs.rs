@@ -2,31 +2,26 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{
-    ControllerContext,
-    create_topics::{unknown_topic_config, validate_topic_name},
-    deletion_protection::check_protection,
-    draft::Draft,
-    group_configs::group_records,
-    operations::check_sole_maintenance,
-    schedules::check_schedule,
-};
+use super::ControllerContext;
+use super::archive::check_tiering;
+use super::create_topics::{unknown_topic_config, validate_topic_name};
+use super::deletion_protection::check_protection;
+use super::draft::Draft;
+use super::group_configs::group_records;
+use super::operations::check_sole_maintenance;
+use super::schedules::check_schedule;
 use crate::controller::request::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, Outcomes, ResourceChange,
 };
-use crate::kafka_config::{
-    broker_config_table::BrokerKey,
-    config_key::{ConfigKey, ConfigType, list_items, nearest},
-    config_view::ConfigView,
-    topic_config_table::{check_together, topic_key},
-};
-use crate::metadata::{
-    MetadataImage, MetadataRecord,
-    cordon::{MAINTENANCE, is_operation},
-    error::{AdminError, AdminErrorKind as Kind},
-    image::ConfigMap,
-    record::ConfigScope,
-};
+use crate::kafka_config::broker_config_table::BrokerKey;
+use crate::kafka_config::config_key::{ConfigKey, ConfigType, list_items, nearest};
+use crate::kafka_config::config_view::ConfigView;
+use crate::kafka_config::topic_config_table::{check_together, topic_key};
+use crate::metadata::cordon::{MAINTENANCE, is_operation};
+use crate::metadata::error::{AdminError, AdminErrorKind as Kind};
+use crate::metadata::image::ConfigMap;
+use crate::metadata::record::ConfigScope;
+use crate::metadata::{MetadataImage, MetadataRecord};
 
 /// Makes the records that change settings.
 #[must_use]
@@ -99,6 +94,7 @@ fn resource_records(
     })?;
     if let ConfigResource::Topic(name) = &change.resource {
         check_schedule(image, name, &after)?;
+        check_tiering(image, name, &after, context)?;
         check_protection(image, &after)?;
     }
     let removed = before.keys().filter(|name| !after.contains_key(*name));

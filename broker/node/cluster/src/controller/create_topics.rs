@@ -2,24 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use super::archive::check_tiering;
 use super::deletion_protection::check_protection;
-use super::{
-    ControllerContext, FIRST_ROUND, PARTITIONS_PER_REQUEST, draft::Draft, schedules::check_schedule,
-};
-use crate::controller::{
-    placement::Placement,
-    request::{CreateTopics, CreatedTopic, NewTopic, Outcomes},
-};
-use crate::kafka_config::{
-    config_key::nearest,
-    config_view::ConfigView,
-    topic_config_table::{TOPIC_KEYS, check_together, topic_key},
-};
-use crate::metadata::{
-    BrokerId, METADATA_TOPIC, MetadataImage, MetadataRecord, TopicId,
-    error::{AdminError, AdminErrorKind as Kind},
-    record::ConfigScope,
-};
+use super::draft::Draft;
+use super::schedules::check_schedule;
+use super::{ControllerContext, FIRST_ROUND, PARTITIONS_PER_REQUEST};
+use crate::controller::placement::Placement;
+use crate::controller::request::{CreateTopics, CreatedTopic, NewTopic, Outcomes};
+use crate::kafka_config::config_key::nearest;
+use crate::kafka_config::topic_config_table::{TOPIC_KEYS, check_together, topic_key};
+use crate::metadata::archive::{Job, Task};
+use crate::metadata::error::{AdminError, AdminErrorKind as Kind};
+use crate::metadata::record::ConfigScope;
+use crate::metadata::{BrokerId, METADATA_TOPIC, MetadataImage, MetadataRecord, TopicId};
 
 /// The longest topic name in bytes: with a partition's number it must still be a file name.
 const NAME_SIZE: usize = 249;
@@ -61,7 +56,7 @@ fn topic_records(
     check_name(image, &topic.name)?;
     let mut records =
         vec![MetadataRecord::TopicCreated { topic: topic.id, name: topic.name.clone() }];
-    records.extend(config_records(topic, &context.configs(image))?);
+    records.extend(config_records(image, topic, context)?);
     let replica_sets = if topic.assignments.is_empty() {
         let count = partition_count(topic, context)?;
         let replicas = replication_factor(topic, context, placement.broker_count())?;
@@ -86,6 +81,15 @@ pub(super) fn check_name(image: &MetadataImage, name: &str) -> Result<(), AdminE
     }
     if image.topic(name).is_some() {
         let message = format!("Topic '{name}' already exists.");
+        return Err(AdminError::new(Kind::TopicExists, message));
+    }
+    let is_reserved = |job: &Job| match &job.task {
+        Task::Backup { .. } => false,
+        Task::RestoreCluster(_) => true,
+        Task::RestoreTopic { name: restored, .. } => restored == name,
+    };
+    if image.catalog().state.job.as_ref().is_some_and(is_reserved) {
+        let message = format!("Topic '{name}' is being restored from a backup.");
         return Err(AdminError::new(Kind::TopicExists, message));
     }
     // Metric names turn '.' into '_', so two such names could not be told apart there.
@@ -312,9 +316,11 @@ pub(super) fn check_replica_set(
 
 /// Checks the topic's own settings; of a name given twice, the last value holds.
 fn config_records(
+    image: &MetadataImage,
     topic: &NewTopic,
-    view: &ConfigView<'_>,
+    context: &ControllerContext,
 ) -> Result<Vec<MetadataRecord>, AdminError> {
+    let view = context.configs(image);
     let mut values = BTreeMap::new();
     for (name, value) in &topic.configs {
         let key = topic_key(name).ok_or_else(|| unknown_topic_config(name))?;
@@ -325,8 +331,9 @@ fn config_records(
         values.insert(key.name.to_owned(), key.canonical(value)?);
     }
     check_together(|key| values.get(key.name).cloned().or_else(|| view.topic_default(key).value))?;
-    check_schedule(view.image, &topic.name, &values)?;
-    check_protection(view.image, &values)?;
+    check_schedule(image, &topic.name, &values)?;
+    check_tiering(image, &topic.name, &values, context)?;
+    check_protection(image, &values)?;
     let resource = ConfigScope::Topic(topic.id);
     let set = |(name, value)| MetadataRecord::ConfigSet { resource, name, value };
     Ok(values.into_iter().map(set).collect())

@@ -1,28 +1,26 @@
 //! Controller requests and responses, in one form for local and remote callers.
 
-use std::{
-    fmt,
-    sync::{Arc, mpsc::Receiver},
-};
+use std::fmt;
+use std::sync::Arc;
+use std::sync::mpsc::Receiver;
 
 use serde::{Deserialize, Serialize};
 use synod_wire::messages::operate_cluster::Outlook;
 
-use super::{
-    ControllerContext,
-    mirrors::{MirrorRequest, change_mirrors},
-    request::{
-        Admit, AdvanceReplicas, AlterConfigs, AlterSecurity, BeginControl, ChangeReplicas,
-        CompactionReport, CreatePartitions, CreateTopics, CreatedTopic, DeletedTopic, ElectLeaders,
-        ElectionOutcome, Operate, Outcomes, ProducerIdBlock, RegisterBroker, Resign,
-        ReturnLeadership, ShutDown, TopicRef,
-    },
-    undelete,
+use super::archive::{self, ArchiveRequest};
+use super::mirrors::{MirrorRequest, change_mirrors};
+use super::request::{
+    Admit, AdvanceReplicas, AlterConfigs, AlterSecurity, BeginControl, ChangeReplicas,
+    CompactionReport, CreatePartitions, CreateTopics, CreatedTopic, DeletedTopic, ElectLeaders,
+    ElectionOutcome, Operate, Outcomes, ProducerIdBlock, RegisterBroker, Resign, ReturnLeadership,
+    ShutDown, TopicRef,
 };
+use super::{ControllerContext, undelete};
 use crate::failure_detection::connectivity::Connectivity;
+use crate::metadata::error::AdminError;
 use crate::metadata::ids::TopicId;
 use crate::metadata::membership::Membership;
-use crate::metadata::{BrokerId, MetadataImage, MetadataRecord, error::AdminError};
+use crate::metadata::{BrokerId, MetadataImage, MetadataRecord};
 use crate::security::Change;
 use crate::state_log::{NotDone, StateLog};
 
@@ -73,6 +71,8 @@ pub enum Ask {
     UndeleteTopic { topic: TopicId, replaced: Option<TopicId> },
     /// To erase a soft-deleted topic.
     PurgeTopic(TopicId),
+    /// To change the backups, or a partition's objects.
+    Archive(ArchiveRequest),
 }
 
 /// What the controller answers to an [`Ask`].
@@ -126,6 +126,7 @@ impl Ask {
                 all_or_none(undelete::undelete(image, *topic, *replaced, context))
             }
             Self::PurgeTopic(topic) => all_or_none(undelete::purge(image, *topic)),
+            Self::Archive(it) => all_or_none(archive::handle(image, it, context)),
             Self::CreatePartitions(it) => {
                 with(super::create_partitions(image, it, context), Answer::Items)
             }
@@ -174,6 +175,7 @@ impl Ask {
             | Self::NoteSizes(_)
             | Self::AdvanceReplicas(_) => true,
             Self::Operate(it) => it.dry_run,
+            Self::Archive(it) => !matches!(it, ArchiveRequest::Begin(_)),
             Self::Mirrors(it) => {
                 matches!(it, MirrorRequest::Report(_) | MirrorRequest::Complete(..))
             }
@@ -214,6 +216,7 @@ impl Ask {
             | Self::Admit(_)
             | Self::Operate(_)
             | Self::Mirrors(_)
+            | Self::Archive(_)
             | Self::NoteSizes(_)
             | Self::ElectLeaders(_) => true,
         }

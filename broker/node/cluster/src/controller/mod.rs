@@ -5,6 +5,7 @@
 //! changes of the items before it.
 
 mod admission;
+pub mod archive;
 mod census;
 mod compaction;
 mod configs;
@@ -37,14 +38,6 @@ mod yielding;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::Config;
-use crate::kafka_config::config_view::{ConfigView, StaticConfigs};
-use crate::metadata::internal_topics::replication_factors;
-use crate::metadata::membership::Membership;
-use crate::metadata::record::LEVEL;
-use crate::metadata::{BrokerId, error::AdminError, image::MetadataImage};
-use crate::state_log::Now;
-
 pub use admission::admit;
 pub use census::Census;
 pub use compaction::compact;
@@ -63,6 +56,16 @@ pub use request::{BeginControl, ProducerIdBlock, RegisterBroker};
 pub use security::{ACL_LIMIT_MESSAGE, alter_security};
 pub use voters::{awaits_vote, choose_voters};
 pub use yielding::should_yield;
+
+use crate::config::Config;
+use crate::kafka_config::config_view::{ConfigView, StaticConfigs};
+use crate::metadata::BrokerId;
+use crate::metadata::error::AdminError;
+use crate::metadata::image::MetadataImage;
+use crate::metadata::internal_topics::replication_factors;
+use crate::metadata::membership::Membership;
+use crate::metadata::record::LEVEL;
+use crate::state_log::Now;
 
 /// Round of a partition's first leader assignment; 0 means "none yet" to the core.
 pub const FIRST_ROUND: u32 = 1;
@@ -98,6 +101,8 @@ pub struct ControllerContext {
     pub now: Now,
     /// Whether load is evened out without being asked.
     pub rebalances: bool,
+    /// Whether `object_store.url` is set.
+    pub has_object_store: bool,
     /// The newest version that this broker knows.
     pub level: u16,
     /// The membership that this broker started with.
@@ -125,6 +130,7 @@ impl ControllerContext {
             deleted_topic_retention: config.deleted_topic_retention,
             now: Now::default(),
             rebalances: config.auto_rebalance,
+            has_object_store: config.object_store.url.is_some(),
             level: LEVEL,
             grown_replication_factor: config.grown_replicas("default_replication_factor"),
             internal_replication_factors: replication_factors(config),

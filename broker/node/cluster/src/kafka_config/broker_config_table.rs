@@ -4,12 +4,10 @@
 //! changed at runtime. The broker's startup settings, shown under Kafka's names, cannot. Some of
 //! the latter are fixed values that describe Synod's behaviour to tools that inspect them.
 
-use super::{
-    config_key::{ConfigKey, ConfigType, Synonym},
-    config_view::{ConfigSource, ConfigSynonym, ConfigView, Effective, followed_by},
-    dynamic_config_table::{THROTTLES, changeable_keys},
-    topic_config_table::TOPIC_KEYS,
-};
+use super::config_key::{ConfigKey, ConfigType, Synonym};
+use super::config_view::{ConfigSource, ConfigSynonym, ConfigView, Effective, followed_by};
+use super::dynamic_config_table::{THROTTLES, changeable_keys};
+use super::topic_config_table::TOPIC_KEYS;
 use crate::config::{Config, HostPort, ListenerConfig};
 use crate::limits::{DATA_TICKS, FETCH_SESSIONS, IN_SYNC_LAG_TICKS, REPLICA_TICK};
 
@@ -335,8 +333,8 @@ static FIXED: &[FixedKey] = &[
     fixed!(
         "remote.log.storage.system.enable",
         Boolean,
-        |_| Some("false".into()),
-        "Tiered storage is not supported."
+        |it| Some(it.object_store.url.is_some().to_string()),
+        "Whether topics can be tiered (object_store.url)."
     ),
     fixed!(
         "replica.lag.time.max.ms",

@@ -376,6 +376,8 @@ mod tests {
         };
         let expected = TopicConfig {
             is_deleted: false,
+            is_restoring: false,
+            tiering: None,
             giving: rate,
             taking: rate,
             is_internal: false,

@@ -3,12 +3,12 @@
 //! Few of them have an effect. The others tune mechanisms that Synod lacks or configures
 //! differently. Tools and client test suites set them anyway, so they are stored and reported.
 
+use ConfigType::{Boolean, Double, Int, List, Long, Short, String};
+
 use super::config_key::{ConfigKey, ConfigType, Effect, MAX, Rule};
 use super::group_config_table::group_broker_keys;
 use crate::config::Config;
 use crate::metadata::cordon::{CORDONED, DRAINED, MAINTENANCE, REBALANCING};
-
-use ConfigType::{Boolean, Double, Int, List, Long, Short, String};
 
 const COUNT: Rule = Rule::Range(1, MAX);
 const SIZE: Rule = Rule::Range(0, MAX);
@@ -19,7 +19,7 @@ const THREADS: &str =
 const CLEANER: &str =
     "Ignored. A broker compacts one partition at a time, in steps of a few megabytes.";
 const GROUPS: &str = "Ignored. It tunes a coordinator that Synod does not have.";
-const TIERS: &str = "Ignored. Tiered storage is not supported.";
+const TIERS: &str = "Ignored. Tiered storage has fixed limits on requests and memory.";
 const LISTENERS: &str = "Ignored. Listeners are set only in the broker's static configuration.";
 const PLUGINS: &str = "Ignored. The broker does not load Java classes.";
 
@@ -150,14 +150,16 @@ static CHANGEABLE: &[ConfigKey] = &[
     kept("remote.list.offsets.request.timeout.ms", Long, "30000", COUNT, TIERS),
     kept("remote.log.index.file.cache.total.size.bytes", Long, "1073741824", COUNT, TIERS),
     kept("remote.log.manager.copier.thread.pool.size", Int, "10", COUNT, TIERS),
-    kept("remote.log.manager.copy.max.bytes.per.second", Long, "9223372036854775807", COUNT, TIERS),
-    kept("remote.log.manager.expiration.thread.pool.size", Int, "10", COUNT, TIERS),
-    kept(
-        "remote.log.manager.fetch.max.bytes.per.second",
-        Long,
+    rate(
+        "remote.log.manager.copy.max.bytes.per.second",
         "9223372036854775807",
-        COUNT,
-        TIERS,
+        "The maximum bytes per second that this broker uploads, for tiering and for backups.",
+    ),
+    kept("remote.log.manager.expiration.thread.pool.size", Int, "10", COUNT, TIERS),
+    rate(
+        "remote.log.manager.fetch.max.bytes.per.second",
+        "9223372036854775807",
+        "The maximum bytes per second that this broker downloads from the object store.",
     ),
     kept("remote.log.manager.follower.thread.pool.size", Int, "2", COUNT, TIERS),
     kept("remote.log.reader.threads", Int, "10", COUNT, TIERS),

@@ -20,4 +20,4 @@ pub use group_settings::{
 };
 pub use offset_reset::OffsetReset;
 pub use shared_configs::{SharedConfig, SharedConfigs};
-pub use topic_config::{CompactionConfig, TimestampType, TopicConfig};
+pub use topic_config::{CompactionConfig, Tiering, TimestampType, TopicConfig};

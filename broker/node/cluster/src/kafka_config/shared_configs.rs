@@ -104,7 +104,13 @@ impl fmt::Debug for SharedConfigs {
 impl Overrides {
     fn inputs(&self) -> impl Ord {
         let mirror = self.0.mirror_state().map(|it| it as u8);
-        (&self.0.configs, is_internal(&self.0.name), mirror, self.0.is_deleted())
+        (
+            &self.0.configs,
+            is_internal(&self.0.name),
+            mirror,
+            self.0.is_deleted(),
+            self.0.is_restoring(),
+        )
     }
 }
 

@@ -20,6 +20,10 @@ pub struct TopicConfig {
     pub is_internal: bool,
     /// It is soft-deleted: it takes only transaction markers, and runs no attached service.
     pub is_deleted: bool,
+    /// It is also `is_deleted`, and takes the batches of a backup.
+    pub is_restoring: bool,
+    /// Set if old records move to the object store.
+    pub tiering: Option<Tiering>,
     /// Old segments are dropped by age and size.
     pub delete: bool,
     /// The last record of each key is kept; records without a key are refused.
@@ -63,6 +67,33 @@ pub struct TopicConfig {
     pub giving: CopyRate,
     /// How fast it copies for its own.
     pub taking: CopyRate,
+}
+
+/// The settings of a tiered topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Tiering {
+    /// Whether new records are uploaded.
+    pub is_copying: bool,
+    /// The age and the size beyond which uploaded segments are dropped; `None`: never.
+    pub local_retention: Option<Duration>,
+    pub local_retention_size: Option<u64>,
+}
+
+impl Tiering {
+    /// Only the topic's own setting enables it, so that all brokers agree.
+    fn of(topic: &TopicImage, view: &ConfigView<'_>) -> Option<Tiering> {
+        topic.configs.get("remote.storage.enable").filter(|it| *it == "true")?;
+        let is_copying = value_of("remote.log.copy.disable", topic, view) != "true";
+        let limit = |local, total| {
+            let local = Some(number_of(local, topic, view)).filter(|it| *it != -2 && is_copying);
+            u64::try_from(local.unwrap_or_else(|| number_of(total, topic, view))).ok()
+        };
+        Some(Tiering {
+            is_copying,
+            local_retention: limit("local.retention.ms", "retention.ms").map(Duration::from_millis),
+            local_retention_size: limit("local.retention.bytes", "retention.bytes"),
+        })
+    }
 }
 
 /// Most bytes a second that are copied for new replicas.
@@ -124,11 +155,15 @@ impl TopicConfig {
         };
         let longest = if is_internal { INTERNAL_SEGMENT_SIZE } else { u32::MAX };
         let schedule_target = Some(text("schedule.target")).filter(|it| !it.is_empty());
+        let tiering = Tiering::of(topic, view);
+        let may_compact = schedule_target.is_none() && tiering.is_none();
         let config = Self {
             is_internal,
             is_deleted: false,
+            is_restoring: topic.is_restoring(),
+            tiering,
             delete: has_policy("delete") && !is_internal,
-            compact: (has_policy("compact") && schedule_target.is_none()) || is_internal,
+            compact: (has_policy("compact") && may_compact) || is_internal,
             compression: compression_of(&text("compression.type")),
             retention: limit("retention.ms").map(Duration::from_millis),
             retention_size: limit("retention.bytes"),

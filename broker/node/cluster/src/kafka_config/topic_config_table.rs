@@ -224,17 +224,17 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         "local.retention.bytes",
         Long = "-2",
         Rule::Range(-2, MAX),
-        Kept,
+        Acts,
         [same("log.local.retention.bytes")],
-        "Ignored. Tiered storage is not supported; retention.bytes applies."
+        "The size beyond which a tiered partition drops uploaded segments; -2: retention.bytes."
     ),
     key!(
         "local.retention.ms",
         Long = "-2",
         Rule::Range(-2, MAX),
-        Kept,
+        Acts,
         [same("log.local.retention.ms")],
-        "Ignored. Tiered storage is not supported; retention.ms applies."
+        "The age at which a tiered partition drops uploaded segments; -2: retention.ms."
     ),
     key!(
         "max.compaction.lag.ms",
@@ -317,26 +317,25 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         "remote.log.copy.disable",
         Boolean = "false",
         Rule::Any,
-        Kept,
+        Acts,
         [],
-        "Ignored. Tiered storage is not supported."
+        "Whether a tiered topic stops uploading. Its uploaded records stay readable."
     ),
     key!(
         "remote.log.delete.on.disable",
         Boolean = "false",
         Rule::Any,
-        Kept,
+        Acts,
         [],
-        "Ignored. Tiered storage is not supported."
+        "Whether remote.storage.enable may become false, which deletes the remote records."
     ),
     key!(
         "remote.storage.enable",
         Boolean = "false",
-        Rule::Only("false", "Tiered storage is not supported; the value must be false"),
-        Kept,
+        Rule::Any,
+        Acts,
         [],
-        "Whether old segments move to remote storage. Must be false: tiered storage is not \
-         supported."
+        "Whether old records move to the object store. It must be set on the topic itself."
     ),
     key!(
         "retention.bytes",

@@ -4,6 +4,7 @@
 //! the log up to the same offset holds the same image. Cloning is cheap: parts are shared and
 //! copied only where they change.
 
+mod archive;
 mod brokers;
 mod deleted;
 mod group_configs;
@@ -25,6 +26,7 @@ use self::group_configs::GroupConfigs;
 pub use self::loads::Load;
 use self::loads::Loads;
 pub use self::salvage::Salvage;
+use super::archive::{Archived, Catalog};
 pub use super::broker_image::BrokerImage;
 use super::ids::{BrokerId, TopicId};
 use super::membership::Membership;
@@ -55,6 +57,7 @@ pub struct MetadataImage {
     default_configs: Arc<ConfigMap>,
     groups: GroupConfigs,
     mirrors: Arc<Vec<Arc<Mirror>>>,
+    catalog: Arc<Catalog>,
     security: SecurityImage,
     version: u16,
     membership: Option<Arc<Membership>>,
@@ -152,6 +155,9 @@ pub struct PartitionImage {
     /// How it is or was copied from another cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mirror: Option<Arc<MirroredPartition>>,
+    /// What it has in the object store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archived: Option<Arc<Archived>>,
 }
 
 /// A record that does not follow from the records before it: a bug or a corrupt log.
@@ -396,6 +402,7 @@ impl MetadataImage {
             MetadataRecord::TopicSnapshot { topic } => self.restore_topic(topic)?,
             MetadataRecord::SecurityChanged { change } => self.security.apply(change),
             MetadataRecord::MirrorsChanged { change } => self.change_mirrors(change)?,
+            MetadataRecord::ArchiveChanged { change } => self.change_archive(change)?,
             MetadataRecord::GroupConfigured { group, configs } => self.groups.set(group, configs),
             MetadataRecord::VersionRaised { version } => self.raise_version(*version)?,
             MetadataRecord::MembershipChanged { membership } => self.set_membership(membership)?,
@@ -434,6 +441,7 @@ impl MetadataImage {
             version: self.version,
             membership: self.membership.clone(),
             mirrors: self.mirrors.to_vec(),
+            catalog: self.catalog.clone(),
         })
     }
 
@@ -454,6 +462,7 @@ impl MetadataImage {
             version: cluster.version,
             membership: cluster.membership.clone(),
             mirrors: Arc::new(cluster.mirrors.clone()),
+            catalog: cluster.catalog.clone(),
             is_partial: true,
             ..Self::default()
         };
@@ -553,6 +562,7 @@ pub(super) fn partition_image(
         compaction: None,
         change: None,
         absent: None,
+        archived: None,
         mirror: None,
     })
 }

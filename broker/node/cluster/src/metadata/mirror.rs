@@ -1,6 +1,7 @@
 //! Cluster metadata of mirrors, their topics and their partitions.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -61,6 +62,12 @@ pub struct MirroredPartition {
     /// differ from the source's, even before `shared_end`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_epoch: Option<i32>,
+    /// For a reversed mirror: the end of the local log that the source lacks. It may be empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub divergent: Option<Range<u64>>,
+    /// After a rewind: the deleted topic that has the source's records before an offset.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub predecessor: Option<(TopicId, u64)>,
     /// The offsets from which on batches have another leader epoch at the source, ascending; -1
     /// stands for none. An entry is decided before its first batch is appended.
     pub epochs: Vec<(u64, i32)>,

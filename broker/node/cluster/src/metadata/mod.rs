@@ -1,5 +1,6 @@
 //! Cluster metadata: the records of the metadata log, and the image that results from them.
 
+pub mod archive;
 mod broker_image;
 mod compaction;
 pub mod cordon;
@@ -24,7 +25,8 @@ pub use internal_topics::{KV_TOPIC, is_internal};
 pub use membership::Membership;
 pub use names::{METADATA_TOPIC, learn as learn_names, named, named_all, note as note_name};
 pub use record::{
-    GROWTH_LEVEL, JOB_LEVEL, LEVEL, MIRROR_LEVEL, MetadataRecord, QUEUE_LEVEL, TRANSACTION_LEVEL,
+    ARCHIVE_LEVEL, GROWTH_LEVEL, JOB_LEVEL, LEVEL, MIRROR_LEVEL, MetadataRecord, QUEUE_LEVEL,
+    TRANSACTION_LEVEL,
 };
 pub use replica_change::ReplicaChange;
 pub use topic_map::TopicMap;

@@ -39,6 +39,7 @@ pub fn note(record: &MetadataRecord) {
         MetadataRecord::TopicDeleted { topic } => {
             names().remove(topic);
         }
+        MetadataRecord::TopicSoftDeleted { time_ms: super::TopicImage::RESTORING, .. } => {}
         MetadataRecord::TopicSoftDeleted { topic, .. } => set_suffix(*topic, DELETED_SUFFIX),
         MetadataRecord::TopicUndeleted { topic } => set_suffix(*topic, ""),
         _ => {}

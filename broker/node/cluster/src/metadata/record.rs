@@ -12,6 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::archive::{ArchiveChange, Catalog};
 use super::ids::{BrokerId, IncarnationId, TopicId};
 use super::image::{BrokerImage, ConfigMap, TopicImage};
 use super::membership::Membership;
@@ -229,6 +230,8 @@ pub enum MetadataRecord {
     TopicSoftDeleted { topic: TopicId, time_ms: i64 },
     /// A soft-deleted topic has its name again.
     TopicUndeleted { topic: TopicId },
+    /// The backups, or a partition's objects, have changed.
+    ArchiveChanged { change: Box<ArchiveChange> },
 }
 
 impl From<Membership> for MetadataRecord {
@@ -240,6 +243,12 @@ impl From<Membership> for MetadataRecord {
 impl From<Change> for MetadataRecord {
     fn from(change: Change) -> Self {
         Self::SecurityChanged { change: Box::new(change) }
+    }
+}
+
+impl From<ArchiveChange> for MetadataRecord {
+    fn from(change: ArchiveChange) -> Self {
+        Self::ArchiveChanged { change: Box::new(change) }
     }
 }
 
@@ -287,6 +296,9 @@ pub const STATUS_LEVEL: u16 = 8;
 /// The level from which queues have durable locks and receipts, and users have access keys.
 pub const JOB_LEVEL: u16 = 8;
 
+/// The level from which there are backups and tiered topics.
+pub const ARCHIVE_LEVEL: u16 = 8;
+
 /// The cluster without its topics, as a snapshot has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSnapshot {
@@ -316,6 +328,9 @@ pub struct ClusterSnapshot {
     /// The mirrors.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mirrors: Vec<Arc<Mirror>>,
+    /// The backups.
+    #[serde(default, skip_serializing_if = "Catalog::is_unused")]
+    pub catalog: Arc<Catalog>,
 }
 
 fn is_zero(number: &u64) -> bool {
@@ -380,7 +395,7 @@ pub enum MetadataDecodeError {
 }
 
 /// Names of all kinds, to tell a newer kind from a corrupt record.
-const KINDS: [&str; 27] = [
+const KINDS: [&str; 28] = [
     "cluster_formed",
     "controller_elected",
     "broker_registered",
@@ -408,6 +423,7 @@ const KINDS: [&str; 27] = [
     "mirrors_changed",
     "topic_soft_deleted",
     "topic_undeleted",
+    "archive_changed",
 ];
 
 impl MetadataRecord {

@@ -129,6 +129,7 @@ impl PartitionImage {
         }
         next.compaction = self.compaction.take();
         next.mirror = self.mirror.take();
+        next.archived = self.archived.take();
         next.absent = match record {
             MetadataRecord::ReplicasChanged { absent, .. } => *absent,
             _ => self.absent,

@@ -2,6 +2,7 @@
 
 mod operations;
 mod promotion;
+mod rewind;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -37,6 +38,11 @@ pub enum MirrorRequest {
     /// Promotes all draining topics, if they end where the source does.
     Complete(u64, Vec<(TopicId, Vec<SourceEnd>)>),
     Watch(Vec<TopicId>, SourceWatch),
+    /// Replaces a topic that has diverged by a new one with that id.
+    Rewind {
+        old: TopicId,
+        new: TopicId,
+    },
 }
 
 /// A topic that the source has.
@@ -95,6 +101,7 @@ pub fn change_mirrors(
             mirror(id).map(|mirror| promotion::complete(image, mirror, ends))
         }
         MirrorRequest::Watch(topics, watch) => Ok(promotion::watch(image, topics, *watch)),
+        MirrorRequest::Rewind { old, new } => rewind::rewind(image, *old, *new, context),
     };
     let mut draft = Draft::new(image);
     let outcome = records.and_then(|records| draft.add(records));

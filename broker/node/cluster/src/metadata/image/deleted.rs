@@ -24,7 +24,7 @@ impl TopicImage {
     /// Its name in messages, which distinguishes it from a new topic of the same name.
     #[must_use]
     pub fn label(&self) -> Arc<str> {
-        match self.is_deleted() {
+        match self.is_deleted() && !self.is_restoring() {
             true => format!("{}{DELETED_SUFFIX}", self.name).into(),
             false => self.name.clone(),
         }
@@ -40,17 +40,26 @@ impl MetadataImage {
 
     /// All topics by name, and then the soft-deleted ones.
     pub fn stored_topics(&self) -> impl Iterator<Item = &Arc<TopicImage>> {
-        self.topics().chain(self.deleted_topics())
+        self.topics().chain(self.hidden_topics())
     }
 
     /// The soft-deleted topic of that id.
     #[must_use]
     pub fn deleted_topic(&self, id: TopicId) -> Option<&Arc<TopicImage>> {
-        self.topics.get(id).filter(|it| it.is_deleted())
+        self.topics.get(id).filter(|it| it.is_deleted() && !it.is_restoring())
     }
 
     /// The soft-deleted topics, ordered by name.
     pub fn deleted_topics(&self) -> impl Iterator<Item = &Arc<TopicImage>> {
+        self.hidden_topics().filter(|it| !it.is_restoring())
+    }
+
+    /// The topics that are being restored from a backup.
+    pub fn restoring_topics(&self) -> impl Iterator<Item = &Arc<TopicImage>> {
+        self.hidden_topics().filter(|it| it.is_restoring())
+    }
+
+    fn hidden_topics(&self) -> impl Iterator<Item = &Arc<TopicImage>> {
         self.deleted_names.values().flatten().filter_map(|id| self.topics.get(*id))
     }
 
@@ -59,7 +68,7 @@ impl MetadataImage {
         &self,
         name: &str,
     ) -> impl Iterator<Item = &Arc<TopicImage>> + use<'_> {
-        self.deleted_names.get(name).into_iter().flatten().filter_map(|id| self.topics.get(*id))
+        self.deleted_names.get(name).into_iter().flatten().filter_map(|id| self.deleted_topic(*id))
     }
 
     /// Soft-deletes or restores a topic. Each partition begins a new round, which ends whatever

@@ -1,5 +1,6 @@
 //! The mirrors in the image.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use synod_wire::mirror::MirrorState;
@@ -9,6 +10,19 @@ use crate::metadata::TopicId;
 use crate::metadata::mirror::{Mirror, MirrorChange, MirroredTopic};
 
 impl TopicImage {
+    /// For each partition of a reversed mirror, the offsets that the source lacks. `None` if there
+    /// are none, or a leader has yet to report them.
+    #[must_use]
+    pub fn divergent_offsets(&self) -> Option<Vec<Range<u64>>> {
+        let all = self.partitions.iter().map(|it| match it.mirror.as_ref()? {
+            added if added.shared_end.is_none() => Some(0..0),
+            reversed => reversed.divergent.clone(),
+        });
+        self.mirror_state()
+            .and(all.collect())
+            .filter(|all: &Vec<_>| !all.iter().all(Range::is_empty))
+    }
+
     /// The state of a topic that is a mirror and not yet promoted.
     #[must_use]
     pub fn mirror_state(&self) -> Option<MirrorState> {

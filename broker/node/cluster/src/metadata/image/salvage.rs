@@ -143,6 +143,7 @@ impl Salvage {
                 *partition = PartitionImage {
                     compaction: partition.compaction.take(),
                     mirror: partition.mirror.take(),
+                    archived: partition.archived.take(),
                     ..own(partition.round + 1)?
                 };
             }

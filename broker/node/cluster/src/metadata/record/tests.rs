@@ -1,6 +1,6 @@
-use synod_wire::security::ScramMechanism::Sha256;
-
 use std::collections::BTreeMap;
+
+use synod_wire::security::ScramMechanism::Sha256;
 
 use super::*;
 use crate::metadata::PartitionImage;
@@ -14,6 +14,7 @@ fn topic_image(configs: BTreeMap<String, String>) -> TopicImage {
     let replicas = [leader].into();
     let partition = PartitionImage {
         absent: None,
+        archived: None,
         replicas,
         leader,
         round: 2,
@@ -38,6 +39,7 @@ fn cluster_snapshot(endpoints: &[Endpoint], config: (String, String)) -> Cluster
         version: 0,
         membership: None,
         mirrors: Vec::new(),
+        catalog: Default::default(),
         cluster_id: "c".into(),
         controller: Some((broker, 3)),
         brokers: vec![BrokerImage {
@@ -126,6 +128,7 @@ fn every_kind() -> Vec<MetadataRecord> {
         MirrorChange::PartitionSet(topic, 0, Arc::default()).into(),
         MetadataRecord::TopicSoftDeleted { topic, time_ms: 9 },
         MetadataRecord::TopicUndeleted { topic },
+        ArchiveChange::PartitionSet(topic, 0, Arc::default()).into(),
     ]
 }
 

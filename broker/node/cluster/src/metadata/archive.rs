@@ -1,0 +1,171 @@
+//! Cluster metadata about the object store: each partition's objects, the backups, and the job
+//! that makes or restores one. Manifests and backups store these types too.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use synod_wire::backup::{BackupInfo, JobStatus};
+
+use super::TopicId;
+
+/// An immutable object, with what is needed to verify it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ObjectRef {
+    pub name: String,
+    pub size: u64,
+    pub crc32: u32,
+}
+
+/// A range of a partition's offsets. Its object may have more offsets, which do not count.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Extent {
+    pub object: ObjectRef,
+    /// 0 if the object has batches. Otherwise it is a manifest: a list of lower extents.
+    pub level: u8,
+    pub start: u64,
+    pub end: u64,
+    /// Bytes of the batches.
+    pub size: u64,
+    pub max_timestamp: i64,
+}
+
+impl Extent {
+    /// The part that lies within these offsets. It keeps its size.
+    #[must_use]
+    pub fn within(self, offsets: &Range<u64>) -> Option<Extent> {
+        let (start, end) = (self.start.max(offsets.start), self.end.min(offsets.end));
+        (start < end).then_some(Extent { start, end, ..self })
+    }
+}
+
+/// What a partition has in the store. Its leader replaces this value, one version at a time.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Archived {
+    pub version: u64,
+    /// The leader's round, and [`ArchiveState::generation`], when this version was made.
+    pub round: u32,
+    pub generation: u64,
+    /// Whether the objects are a part of the log. Otherwise they only shorten the next backup.
+    pub is_tiered: bool,
+    /// The log start offset of a tiered partition.
+    pub start: u64,
+    pub root: Option<Extent>,
+    /// The objects before this offset list all their aborted transactions.
+    pub stable_end: u64,
+    /// Up to where compaction had removed tombstones when the last object was read.
+    pub removed_end: u64,
+    /// Before this offset the replicas have only placeholders for the records in the store.
+    pub local_start: u64,
+    /// The topic in whose directory the objects are, if this one was restored from it.
+    pub origin: Option<TopicId>,
+    /// For a restored partition: its first round, and the offset at which all earlier ones end.
+    pub restored: Option<(u32, u64)>,
+    /// Producer ids before this offset may be those of another cluster.
+    pub own_start: u64,
+}
+
+impl Archived {
+    /// The offset at which the next upload begins.
+    #[must_use]
+    pub fn end(&self) -> u64 {
+        self.root.as_ref().map_or(0, |it| it.end).max(self.start)
+    }
+
+    /// The end of the records that the replicas need not keep.
+    #[must_use]
+    pub fn tiered_end(&self) -> u64 {
+        if self.is_tiered { self.stable_end.max(self.start) } else { 0 }
+    }
+
+    /// Bytes of batches in the store.
+    #[must_use]
+    pub fn size(&self) -> u64 {
+        self.root.as_ref().map_or(0, |it| it.size)
+    }
+}
+
+/// A complete backup.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Backup {
+    pub info: BackupInfo,
+    pub contents: ObjectRef,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Task {
+    Backup { name: String, is_full: bool, is_scheduled: bool },
+    RestoreCluster(Backup),
+    RestoreTopic { backup: Backup, topic: String, name: String, id: TopicId },
+}
+
+impl Task {
+    /// Follows "the" in messages.
+    #[must_use]
+    pub fn title(&self) -> String {
+        match self {
+            Task::Backup { name, .. } => format!("backup {name}"),
+            Task::RestoreCluster(backup) => format!("restore of backup {}", backup.info.name),
+            Task::RestoreTopic { backup, topic, name, .. } => {
+                let renamed = if topic == name { String::new() } else { format!(" as {name}") };
+                format!("restore of topic {topic}{renamed} from backup {}", backup.info.name)
+            }
+        }
+    }
+}
+
+/// The controller's broker carries it out. Its id is the end of the metadata log when it began.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Job {
+    pub task: Task,
+    pub status: JobStatus,
+    /// No compaction begins, because it would remove records that the cut needs.
+    pub holds_compaction: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ArchiveState {
+    /// An object that all brokers have read. A broker that misses it uses another store.
+    pub marker: Option<ObjectRef>,
+    /// Raising it discards the uploads of all partitions that are not tiered.
+    pub generation: u64,
+    pub job: Option<Job>,
+    /// The latest jobs that have ended, the newest first.
+    pub history: Vec<JobStatus>,
+    /// The name of the backup from which this cluster was restored.
+    pub origin: Option<String>,
+    /// The clusters whose objects this one may delete.
+    pub adopted: BTreeSet<String>,
+}
+
+/// All about the store that does not belong to one partition.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Catalog {
+    pub state: ArchiveState,
+    /// The backups that this cluster has made, the oldest first.
+    pub backups: Vec<Arc<Backup>>,
+}
+
+impl Catalog {
+    /// Whether a backup is being made. Retention keeps what it has yet to upload.
+    #[must_use]
+    pub fn is_backing_up(&self) -> bool {
+        matches!(self.state.job, Some(Job { task: Task::Backup { .. }, .. }))
+    }
+
+    pub(super) fn is_unused(&self) -> bool {
+        *self == Catalog::default()
+    }
+}
+
+/// One decided fact about the store.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ArchiveChange {
+    StateSet(Box<ArchiveState>),
+    BackupAdded(Arc<Backup>),
+    BackupDeleted(u64),
+    PartitionSet(TopicId, u32, Arc<Archived>),
+}

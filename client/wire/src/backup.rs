@@ -1,0 +1,110 @@
+//! Synod's commands about backups and the object store. They travel as JSON in OperateCluster.
+
+use serde::{Deserialize, Serialize};
+
+/// A backup is named `NAME`, or `NAME@CLUSTER` if several clusters have one of that name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum BackupCommand {
+    /// Returns [`ArchiveStatus`], without a request to the store.
+    ArchiveStatus,
+    /// Returns a [`BackupInfo`] for each backup in the store, the oldest first.
+    ListBackups,
+    /// Has every broker write, list, read and delete an object. Returns the problems.
+    CheckObjectStore,
+    /// Returns the [`JobStatus`].
+    CreateBackup {
+        name: String,
+        full: bool,
+    },
+    /// Returns the [`JobStatus`].
+    RestoreTopic {
+        backup: String,
+        topic: String,
+        name: String,
+    },
+    /// Returns the [`JobStatus`].
+    CancelArchiveJob,
+    /// Reads the next objects of a backup. Returns [`Verified`].
+    VerifyBackup {
+        backup: String,
+        from: VerifyPosition,
+    },
+    DeleteBackup {
+        backup: String,
+        force: bool,
+    },
+    /// Takes over the backups and objects of a cluster that no longer exists.
+    AdoptCluster(String),
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupInfo {
+    pub name: String,
+    pub cluster_id: String,
+    /// The id of the job that made it.
+    pub id: u64,
+    /// The time of the cut.
+    pub time_ms: i64,
+    pub topics: u64,
+    pub partitions: u64,
+    /// Of all its records, including those that it shares with other backups.
+    pub bytes: u64,
+    pub scheduled: bool,
+    /// Why its entry in the store cannot be read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum JobState {
+    #[default]
+    Running,
+    Succeeded,
+    Failed,
+}
+
+/// A backup that is being made or restored.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobStatus {
+    pub id: u64,
+    /// Such as `backup nightly`.
+    pub title: String,
+    pub state: JobState,
+    pub started_ms: i64,
+    /// Estimates.
+    pub done_bytes: u64,
+    pub total_bytes: u64,
+    /// Why it has failed, or is retrying.
+    pub problem: Option<String>,
+    /// What the operator should know about the result.
+    pub notes: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ArchiveStatus {
+    pub cluster_id: String,
+    /// `object_store.url` and `backup.interval` of the responding broker.
+    pub url: Option<String>,
+    pub interval_ms: Option<u64>,
+    pub last_backup: Option<BackupInfo>,
+    /// The running job and the latest others, the newest first.
+    pub jobs: Vec<JobStatus>,
+    /// The tiered topics, with their bytes in the store.
+    pub tiered: Vec<(String, u64)>,
+}
+
+/// The index of a partition among all of a backup, and an offset in it.
+pub type VerifyPosition = (usize, u64);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Verified {
+    pub objects: u64,
+    pub bytes: u64,
+    pub total_bytes: u64,
+    /// Each names a partition, offsets and an object.
+    pub problems: Vec<String>,
+    /// `None` at the end of the backup.
+    pub next: Option<VerifyPosition>,
+}
