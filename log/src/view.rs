@@ -212,6 +212,20 @@ impl LogView {
         self.shared.segments().iter().map(|s| s.size()).sum()
     }
 
+    /// An estimate of the bytes from an offset on. It does not read the disk.
+    pub fn size_from(&self, offset: u64) -> u64 {
+        let part = |it: &Arc<Segment>| {
+            let (count, after) = (it.end() - it.base(), it.end().saturating_sub(offset));
+            (it.size() as f64 * after.min(count) as f64 / count.max(1) as f64) as u64
+        };
+        segments_from(&self.shared.segments(), offset).map(part).sum()
+    }
+
+    /// The base offset of the segment that is being written.
+    pub fn active_start(&self) -> u64 {
+        self.shared.segments().last().map_or(0, |it| it.base())
+    }
+
     /// How many segments there are.
     pub fn segment_count(&self) -> usize {
         self.shared.segments().len().max(1)

@@ -42,6 +42,7 @@ pub use ask::{Answer, Ask, KvRequest, Outcome};
 pub use changes::{Changes, ChangesRequest, event_size};
 pub use forward::Forwarder;
 pub use pages::{Outline, OutlineRequest, Page, PageRequest};
+pub use restore::revision_jump;
 pub use service::{KvService, Usage};
 pub use store::Store;
 pub use synod_cluster::metadata::KV_TOPIC;

@@ -14,7 +14,7 @@
 
 use std::sync::Arc;
 
-use synod_cluster::state_log::StateMachine;
+use synod_cluster::state_log::{EncodedRecord, StateMachine};
 use synod_etcd::Error;
 use synod_etcd::messages::{
     KeyValue, RestoreClear, RestoreLoad, RestoreRequest, RestoreResponse, RestoreStep,
@@ -62,6 +62,15 @@ pub(super) fn step(
     Ok((edit.records, RestoreResponse { header, id, is_cleared, ..Default::default() }.into()))
 }
 
+/// The record that raises the revision of a store whose log was restored from a backup.
+pub fn revision_jump(wall_ms: i64) -> EncodedRecord {
+    Record::Compacted(revision_at(wall_ms)).encode()
+}
+
+fn revision_at(wall_ms: i64) -> i64 {
+    wall_ms.saturating_mul(1000).min(MAX_REVISION)
+}
+
 /// Records, and the store that has them applied.
 struct Edit {
     store: Store,
@@ -94,9 +103,8 @@ impl Edit {
         if snapshot.revision > MAX_REVISION {
             return Err(Error::INVALID_SNAPSHOT);
         }
-        let now_us = wall_ms.saturating_mul(1000).min(MAX_REVISION);
         // Watches wait for the revision behind the present one. That is compacted, too.
-        let revision = now_us.max(store.revision().max(snapshot.revision) + 2);
+        let revision = revision_at(wall_ms).max(store.revision().max(snapshot.revision) + 2);
         for quota in store.quotas.clone().iter() {
             self.add(Record::Quota(quota.prefix.clone(), None))?;
         }

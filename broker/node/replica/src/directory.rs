@@ -1,12 +1,12 @@
 //! The lookup table of the partitions that this broker hosts.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use arc_swap::ArcSwap;
 use synod_cluster::metadata::{TopicId, TopicMap};
 
-use crate::partition::{ChangedTopics, PartitionView};
+use crate::partition::{ChangedTopics, PartitionView, RemoteTier};
 pub use crate::write_policy::{PARTITIONS_PER_SHARD, shard_of};
 
 /// The partitions of one topic that are hosted here, sorted by index.
@@ -21,6 +21,8 @@ pub struct Directory {
     writing: Mutex<()>,
     /// A topic is added after its change is visible, so `take_changed` misses no change.
     changed: ChangedTopics,
+    /// Set before the shards start, if the broker has an object store.
+    pub remote: OnceLock<Arc<dyn RemoteTier>>,
 }
 
 impl Directory {

@@ -264,3 +264,11 @@ pub(super) fn is_idle(known: &Transaction, now_ms: i64, expiration_ms: i64) -> b
     let rests = matches!(known.phase, Phase::Empty | Phase::Complete(_));
     rests && now_ms.saturating_sub(known.changed_ms) >= expiration_ms
 }
+
+impl Transaction {
+    /// The state that aborts an open transaction and fences its producer, as its timeout would.
+    #[must_use]
+    pub fn expired(&self, now_ms: i64) -> Option<Transaction> {
+        expire(Some(self), self.producer, now_ms).0
+    }
+}

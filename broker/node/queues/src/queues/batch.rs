@@ -6,8 +6,8 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use synod_cluster::limits::DECOMPRESSED_SIZE;
-use synod_log::LogView;
 use synod_log::batch::{CODEC_MASK, checksum};
+use synod_log::{AbortedTransaction, LogView};
 use synod_wire::batch::{Batch, BatchError, HEADER_SIZE, LENGTH_PREFIX_SIZE};
 
 /// A batch of up to this size is always sent whole.
@@ -17,6 +17,8 @@ const SMALL_SIZE: usize = 1024;
 pub(super) struct LogBatch {
     batch: Batch,
     index: Index,
+    /// For a batch from the object store: whether it is aborted.
+    remote: Option<bool>,
 }
 
 #[derive(Debug)]
@@ -37,7 +39,20 @@ struct Entry {
 
 impl LogBatch {
     pub(super) fn new(batch: Batch) -> LogBatch {
-        LogBatch { batch, index: Index::Unparsed }
+        LogBatch { batch, index: Index::Unparsed, remote: None }
+    }
+
+    /// `aborted` has the offsets of the transactions' markers.
+    pub(super) fn from_remote(batch: Batch, aborted: &[(AbortedTransaction, u64)]) -> LogBatch {
+        let (id, base) = (batch.header().producer_id, batch.header().base_offset.cast_unsigned());
+        let is_aborted = aborted
+            .iter()
+            .any(|(it, marker)| it.producer_id == id && (it.first_offset..*marker).contains(&base));
+        LogBatch { remote: Some(is_aborted), ..LogBatch::new(batch) }
+    }
+
+    pub(super) fn is_remote(&self) -> bool {
+        self.remote.is_some()
     }
 
     pub(super) fn offsets(&self) -> Range<u64> {
@@ -65,16 +80,20 @@ impl LogBatch {
 
     pub(super) fn is_aborted(&self, log: &LogView) -> bool {
         let (header, base) = (self.batch.header(), self.offsets().start);
-        header.is_transactional()
-            && (log.aborted_transactions(base, base + 1).iter())
+        let is_listed = || {
+            log.aborted_transactions(base, base + 1)
+                .iter()
                 .any(|it| it.producer_id == header.producer_id)
+        };
+        header.is_transactional() && self.remote.unwrap_or_else(is_listed)
     }
 
-    /// An estimate of its heap memory. The batch itself is part of a mapped segment.
+    /// An estimate of its heap memory. A local batch itself is part of a mapped segment.
     pub(super) fn heap_size(&self) -> usize {
-        let Index::Parsed(data, entries) = &self.index else { return 256 };
+        let size = 256 + if self.is_remote() { self.bytes().len() } else { 0 };
+        let Index::Parsed(data, entries) = &self.index else { return size };
         let is_compressed = self.batch.header().attributes & CODEC_MASK != 0;
-        256 + size_of_val(&entries[..]) + if is_compressed { data.len() } else { 0 }
+        size + size_of_val(&entries[..]) + if is_compressed { data.len() } else { 0 }
     }
 
     /// Parses the records, unless they take more than `max_size` bytes. Returns the bytes handled.

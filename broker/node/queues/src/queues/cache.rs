@@ -2,9 +2,11 @@
 //! handled on another thread.
 
 use std::collections::VecDeque;
+use std::task::Poll;
 
 use synod_cluster::limits::DECOMPRESSED_SIZE;
 use synod_log::{LogError, LogView};
+use synod_replica::partition::{RemoteSlice, Seek};
 use synod_wire::batch::Batches;
 
 use super::batch::LogBatch;
@@ -19,6 +21,9 @@ const PARSE_SIZE: usize = 1 << 20;
 
 /// Most heap memory of one cache between two steps.
 const MAX_SIZE: usize = 32 << 20;
+
+/// How often a download is checked.
+pub(super) const REMOTE_POLL_MS: u64 = 10;
 
 /// Why a batch is not available in this step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,6 +63,14 @@ impl Cache {
         step: &mut Step<'_>,
     ) -> Result<&LogBatch, Stall> {
         let is_ready = |it: &LogBatch| it.is_parsed() || !(need.is_parsed || it.has_holes());
+        let is_remote = step.log.is_remote(offset);
+        // The log forgets its aborted transactions with its segments.
+        if is_remote
+            && let Some(index) = self.find(offset)
+            && !self.batches[index].1.is_remote()
+        {
+            self.remove(self.batches[index].0);
+        }
         let cached = self.find(offset);
         if let Some(index) = cached.filter(|index| is_ready(&self.batches[*index].1)) {
             return Ok(&self.batches[index].1);
@@ -67,10 +80,10 @@ impl Cache {
         }
         if cached.is_none() {
             let size = if need.is_sequential && step.may_cache() { READ_SIZE } else { 0 };
-            if !step.log.is_resident(offset, size.max(1)) {
+            if is_remote || !step.log.local().is_resident(offset, size.max(1)) {
                 return Err(self.load(offset, need, step));
             }
-            let batches = read(step.log, offset, size, step.high_watermark);
+            let batches = read(step.log.local(), offset, size, step.high_watermark);
             for batch in batches.ok_or(Stall::Unreadable)? {
                 step.spend(batch.bytes().len() + 1024);
                 self.insert(batch);
@@ -105,19 +118,32 @@ impl Cache {
         if std::mem::take(&mut self.has_failed) {
             return Stall::Unreadable;
         }
-        if !std::mem::replace(&mut self.is_loading, true) {
-            let (log, end) = (step.log.clone(), step.high_watermark);
+        if !self.is_loading {
+            let (log, end) = (step.log.local().clone(), step.high_watermark);
             let size = if need.is_sequential && step.may_cache() { LOAD_SIZE } else { 0 };
+            let seek = Some(Seek::offset(offset, size)).filter(|_| step.log.is_remote(offset));
+            let remote = match seek.map(|it| step.log.poll_remote(it)) {
+                None => None,
+                Some(Poll::Ready(Ok(Some(remote)))) => Some(remote),
+                Some(Poll::Ready(Err(_))) => return Stall::Unreadable,
+                Some(_) => {
+                    step.wake_at(step.now.mono_ms + REMOTE_POLL_MS);
+                    return Stall::Pending;
+                }
+            };
+            self.is_loading = true;
             step.commands.push(Command::Spawn(Box::new(move || {
-                log.load(offset, size.max(1));
-                let mut batches = read(&log, offset, size, end);
+                let mut batches = remote.map(split_remote).or_else(|| {
+                    log.load(offset, size.max(1));
+                    read(&log, offset, size, end)
+                });
                 let mut parsed_size = 0;
                 for batch in batches.iter_mut().flatten() {
                     if need.is_parsed && parsed_size < 4 * LOAD_SIZE {
                         parsed_size += batch.parse(DECOMPRESSED_SIZE);
                     }
                 }
-                if let Some(last) = batches.iter().flatten().last() {
+                if let Some(last) = batches.iter().flatten().last().filter(|it| !it.is_remote()) {
                     log.prefetch(last.offsets().end, 2 * size);
                 }
                 Event::Loaded(batches)
@@ -173,4 +199,9 @@ fn read(log: &LogView, offset: u64, size: usize, end: u64) -> Option<Vec<LogBatc
         // The log reports corruption to its replica, which has it repaired.
         Err(_) => None,
     }
+}
+
+fn split_remote(RemoteSlice { slice, aborted }: RemoteSlice) -> Vec<LogBatch> {
+    let batches = slice.batches.into_iter().flat_map(Batches::new).map_while(Result::ok);
+    batches.map(|it| LogBatch::from_remote(it, &aborted)).collect()
 }

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use synod_cluster::kafka_config::ShareSettings;
 use synod_cluster::state_log::Now;
 use synod_groups::groups::partition_state::{ReadState, StateError, StateRead, WriteState};
-use synod_log::LogView;
 use synod_log::key::PartitionKey;
+use synod_replica::partition::LogReader;
 use synod_wire::ErrorCode;
 
 use super::batch::LogBatch;
@@ -35,7 +35,7 @@ pub(super) struct Target {
 /// The surroundings of a share partition during one step.
 #[derive(Debug)]
 pub(super) struct Step<'a> {
-    pub(super) log: &'a LogView,
+    pub(super) log: &'a LogReader,
     pub(super) high_watermark: u64,
     pub(super) stable_end: u64,
     pub(super) now: Now,

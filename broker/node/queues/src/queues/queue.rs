@@ -63,7 +63,7 @@ impl Search<'_, '_> {
         let batch = self.cache.get(offsets.start, need, self.step)?;
         let hides_aborted =
             self.settings.read_committed && !is_planted(PlantedBug::AbortedJobDelivered);
-        if hides_aborted && batch.is_aborted(self.step.log) {
+        if hides_aborted && batch.is_aborted(self.step.log.local()) {
             return Ok((false, offsets.end.min(batch.offsets().end), batch.offsets()));
         }
         let (has_records, end) = batch.run(offsets);

@@ -165,7 +165,7 @@ impl Queues {
         }
         let is_step = matches!(input, Input::Step);
         let mut step = Step {
-            log: context.view.log(),
+            log: &context.view.reader(),
             high_watermark: context.view.high_watermark(),
             stable_end: context.view.last_stable_offset(),
             now: context.now,

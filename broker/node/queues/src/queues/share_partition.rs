@@ -1,6 +1,8 @@
 //! One group's share of one partition, as a state machine: requests and events go in, responses and
 //! commands come out.
 
+use std::task::Poll;
+
 use synod_cluster::kafka_config::OffsetReset;
 use synod_cluster::limits::DECOMPRESSED_SIZE;
 use synod_cluster::metadata::TopicId;
@@ -9,10 +11,11 @@ use synod_cluster::reply::Reply;
 use synod_groups::groups::partition_state::{StateCounts, StateError, StateKey, StateRead};
 use synod_log::LogView;
 use synod_log::key::PartitionKey;
+use synod_replica::partition::{RemoteSlice, Seek};
 use synod_wire::ErrorCode;
 use synod_wire::batch::Batches;
 
-use super::cache::Cache;
+use super::cache::{Cache, REMOTE_POLL_MS};
 use super::context::{Command, Event, Settings, Step};
 use super::dead_letters::{Archiver, describe};
 use super::fetch::Waiter;
@@ -49,6 +52,8 @@ pub(super) struct SharePartition {
     /// The high watermark when the fetch arrived that loads the state: the start for `latest`.
     latest: u64,
     is_finding_start: bool,
+    /// The time of the start, while the object store is searched for it.
+    start_time: Option<i64>,
     /// The state is wanted for its locks or dead letters, until the next read ends.
     is_resuming: bool,
     requested_ms: u64,
@@ -70,6 +75,7 @@ impl SharePartition {
             session_call: 0,
             latest: 0,
             is_finding_start: false,
+            start_time: None,
             is_resuming: false,
             requested_ms: now_ms,
             maintenance_ms: now_ms + MAINTENANCE_MS,
@@ -237,10 +243,8 @@ impl SharePartition {
                 OffsetReset::Latest => self.begin(self.latest),
                 OffsetReset::Earliest => self.begin(step.log.start()),
                 OffsetReset::ByDuration { ms } => {
-                    let (log, end) = (step.log.clone(), step.high_watermark);
-                    let time = step.now.earliest_ms().saturating_sub_unsigned(ms).max(0);
-                    let find = move || Event::FoundStart(offset_at(&log, time, end));
-                    step.commands.push(Command::Spawn(Box::new(find)));
+                    self.start_time =
+                        Some(step.now.earliest_ms().saturating_sub_unsigned(ms).max(0));
                     self.is_finding_start = true;
                 }
             };
@@ -271,6 +275,18 @@ impl SharePartition {
         self.archiver.handle_durable(0..u64::MAX, &records);
         let inherited_end = if state.data.is_empty() { 0 } else { step.high_watermark };
         self.queue = Some(Queue { records, inherited_end, ..Queue::default() });
+    }
+
+    fn find_start(&mut self, step: &mut Step<'_>) {
+        let Some(time) = self.start_time else { return };
+        let Poll::Ready(remote) = step.log.poll_remote(Seek::timestamp(time)) else {
+            return step.wake_at(step.now.mono_ms + REMOTE_POLL_MS);
+        };
+        let (log, end) = (step.log.local().clone(), step.high_watermark);
+        let find =
+            move || Event::FoundStart(remote.ok().and_then(|it| offset_at(it, &log, time, end)));
+        step.commands.push(Command::Spawn(Box::new(find)));
+        self.start_time = None;
     }
 
     /// Starts a new state, and stores it at once: the next leader might choose a later start.
@@ -312,6 +328,7 @@ impl SharePartition {
             self.cache.trim(false);
         }
         step.wake_at(self.maintenance_ms);
+        self.find_start(step);
         self.step_deferred(step);
         if let Some(queue) = &mut self.queue {
             queue.update(&self.settings.share, step);
@@ -351,8 +368,12 @@ fn counts(records: &Records, archiver: &Archiver) -> StateCounts {
 }
 
 /// The first offset with a timestamp at or after `time`, or else `end`. It may block.
-fn offset_at(log: &LogView, time: i64, end: u64) -> Option<u64> {
-    let Some(bytes) = log.batch_for_timestamp(time, end).ok()? else { return Some(end) };
+fn offset_at(remote: Option<RemoteSlice>, log: &LogView, time: i64, end: u64) -> Option<u64> {
+    let found = match remote {
+        Some(mut it) => it.slice.batches.pop(),
+        None => log.batch_for_timestamp(time, end).ok()?,
+    };
+    let Some(bytes) = found else { return Some(end) };
     let batch = Batches::new(bytes).next()?.ok()?;
     let mut records = batch.records(DECOMPRESSED_SIZE).into_iter().flatten().map_while(Result::ok);
     let found = records.find(|it| it.timestamp >= time).map(|it| it.offset);

@@ -218,7 +218,7 @@ impl Leader {
     fn check_for_lost_data(&mut self, context: &Context<'_>) {
         let (round, progress) = (self.round(), &mut self.progress);
         let written = progress.rounds.written.replace(round);
-        let end = context.view.log().end_as_of(written.unwrap_or(u32::MAX));
+        let end = context.view.reader().end_as_of(written.unwrap_or(u32::MAX));
         if progress.truncate(end) {
             progress.rounds.truncated = Some(round);
             tracing::warn!(

@@ -12,7 +12,7 @@ use synod_cluster::state_log::Request;
 use synod_log::key::PartitionKey;
 
 use super::{Calls, lock};
-use crate::partition::{AppendRequest, DeleteReply, Partition};
+use crate::partition::{AppendRequest, DeleteReply, Partition, Position};
 
 /// An attached service: its partition, and the index of its kind.
 pub type ServiceId = (PartitionKey, usize);
@@ -25,6 +25,11 @@ pub enum Job {
     Append(AppendRequest),
     /// Delete the records before an offset, if the replica leads.
     Delete(PartitionKey, u64, Option<DeleteReply>),
+    /// The same, but the records in the object store stay.
+    DeleteLocal(PartitionKey, u64, DeleteReply),
+    /// Hold back all appends for a backup's cut.
+    Pause(PauseId, Reply<()>),
+    Unpause(PauseId, Reply<Option<Positions>>),
     Inspect(PartitionKey, Box<Look>),
     /// Ask a quorum whether the replica leads in this round.
     Confirm(PartitionKey, u32, Reply<bool>),
@@ -74,7 +79,7 @@ impl Calls {
         Poll::Pending
     }
 
-    pub(super) fn submit(&self, shard: usize, job: Job) {
+    pub fn submit(&self, shard: usize, job: Job) {
         self.change(shard, |queue| queue.jobs.push(job));
     }
 
@@ -143,3 +148,9 @@ impl fmt::Debug for Task {
         f.write_str("Task")
     }
 }
+
+/// A controller's round, and the number of a cut in it.
+pub type PauseId = (u32, u64);
+
+/// The partitions that a shard led when it paused.
+pub type Positions = Vec<(PartitionKey, Position)>;

@@ -35,7 +35,7 @@ use bytes::Bytes;
 pub use caller::{Caller, Port};
 pub use controller::internal_topic;
 use inbox::Queue;
-pub use inbox::{Inbox, Job, ServiceId, Task};
+pub use inbox::{Inbox, Job, PauseId, Positions, ServiceId, Task};
 pub use pending::Target;
 use pending::{Pending, Response};
 use synod_cluster::config::Config;
@@ -49,7 +49,7 @@ pub use typed::Call;
 
 use crate::directory::Directory;
 use crate::messages::ControlMessage;
-use crate::partition::{AppendRequest, MemoryShare, Partition, PartitionView};
+use crate::partition::{AppendRequest, DeleteReply, MemoryShare, Partition, PartitionView};
 use crate::write_policy::shard_of;
 
 /// Longest time for which another broker's request counts against the memory budget.
@@ -186,6 +186,24 @@ impl Calls {
     /// Deletes the records before an offset, if this broker leads the partition.
     pub fn delete_here(&self, key: PartitionKey, before: u64) {
         self.submit(self.shard_of(key), Job::Delete(key, before, None));
+    }
+
+    /// Drops the records before an offset from the replicas' disks, but not from the object store.
+    pub fn delete_local(&self, key: PartitionKey, before: u64, reply: DeleteReply) {
+        self.submit(self.shard_of(key), Job::DeleteLocal(key, before, reply));
+    }
+
+    pub fn shard_count(&self) -> usize {
+        self.0.queues.len()
+    }
+
+    pub fn incarnation(&self) -> IncarnationId {
+        self.0.parts.incarnation
+    }
+
+    /// The replicas on this broker.
+    pub fn directory(&self) -> &Directory {
+        &self.0.parts.directory
     }
 
     /// Runs slow work on a thread that no shard waits for.

@@ -58,6 +58,7 @@ trait Hosted: fmt::Debug + Send {
     fn step(
         &mut self,
         partition: &mut Partition,
+        is_paused: bool,
         now: Now,
         effects: &mut Effects,
     ) -> Result<(), PartitionError>;
@@ -89,6 +90,7 @@ impl<S: TopicService> Hosted for Host<S> {
     fn step(
         &mut self,
         partition: &mut Partition,
+        is_paused: bool,
         now: Now,
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
@@ -100,7 +102,7 @@ impl<S: TopicService> Hosted for Host<S> {
         if self.is_leading() {
             self.service.step(now);
         }
-        self.propose(partition, now, effects)
+        if is_paused { Ok(()) } else { self.propose(partition, now, effects) }
     }
 
     fn maintain(
@@ -195,6 +197,7 @@ pub struct Hosts {
     was_due: BTreeSet<PartitionKey>,
     /// The earliest timer after the last step.
     timer_ms: Option<u64>,
+    is_paused: bool,
 }
 
 #[derive(Debug)]
@@ -237,6 +240,7 @@ impl Hosts {
             due,
             was_due,
             timer_ms: None,
+            is_paused: false,
         }
     }
 
@@ -257,6 +261,13 @@ impl Hosts {
     /// The ids of the topics whose partitions are logs of services.
     pub fn topics(&self) -> Vec<[u8; 16]> {
         self.kinds.iter().filter_map(|it| Some(self.image.topic(it.topic)?.id.bytes())).collect()
+    }
+
+    /// While the shard is paused, services take requests but propose no records.
+    pub(crate) fn set_paused(&mut self, is_paused: bool) {
+        if std::mem::replace(&mut self.is_paused, is_paused) && !is_paused {
+            self.wake();
+        }
     }
 
     /// Has the next turn step all services.
@@ -404,7 +415,7 @@ impl Hosts {
         if !self.deleted.is_empty() {
             host.handle_deleted_topics(&self.deleted);
         }
-        match host.step(partition, now, effects) {
+        match host.step(partition, self.is_paused, now, effects) {
             Err(PartitionError::State(error)) => {
                 tracing::error!(
                     partition = %named(key), %error,

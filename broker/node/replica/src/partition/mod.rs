@@ -15,7 +15,9 @@ mod fault;
 pub mod lone;
 mod maintenance;
 mod on_demand;
+mod position;
 mod produce;
+mod reader;
 mod replication;
 mod status;
 #[cfg(test)]
@@ -36,6 +38,7 @@ pub use error::{OpenError, PartitionError};
 pub use fault::{ReplicaFault, ReplicaFaults};
 pub use maintenance::{first_batch_base, log_config, replica_config};
 use on_demand::OnDemand;
+pub use position::{LastDelivery, Position};
 use produce::answers::Answers;
 pub use produce::answers::{DeleteReply, DeletionError};
 pub use produce::append::{
@@ -46,6 +49,7 @@ use produce::producer_limit::ProducerLimit;
 pub use produce::schedule::{Schedule, ScheduleStatus};
 pub use produce::schedule_headers::ScheduleHeaders;
 pub use produce::{fence, validate};
+pub use reader::{LogReader, RemoteRead, RemoteSlice, RemoteTier, Seek};
 pub use replication::cold_reads::ReadJob;
 use replication::in_sync::InSync;
 use replication::leader_assignment::LeaderAssignment;
@@ -119,6 +123,7 @@ pub struct Partition {
     ticks: u64,
     /// Retention was due while the replica was idle.
     missed_retention: bool,
+    is_backing_up: bool,
     /// A probe of the followers was due while the replica was idle.
     missed_probe: bool,
     /// `None` while its replicas are being changed.
@@ -168,6 +173,7 @@ impl Partition {
             has_warned: false,
             ticks: 0,
             missed_retention: false,
+            is_backing_up: false,
             missed_probe: false,
             preferred_leader: None,
             log,

@@ -7,6 +7,7 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use synod_cluster::kafka_config::{SharedConfig, TopicConfig};
 use synod_cluster::metadata::TopicId;
+use synod_cluster::metadata::archive::Archived;
 use synod_log::LogView;
 use synod_log::batch::BatchHeader;
 use synod_log::key::PartitionKey;
@@ -16,6 +17,7 @@ use super::AppendError;
 use super::produce::fence::Fence;
 use super::produce::rejections::Rejections;
 use super::produce::schedule::Schedule;
+use super::reader::{LogReader, Objects, RemoteTier};
 use super::waiters::Waiters;
 use crate::topic_metrics::TopicMetrics;
 
@@ -31,6 +33,7 @@ pub struct PartitionView {
     key: PartitionKey,
     shard: u16,
     log: LogView,
+    objects: ArcSwapOption<Objects>,
     config: ArcSwap<SharedConfig>,
     metrics: Arc<TopicMetrics>,
     high_watermark: AtomicU64,
@@ -72,6 +75,7 @@ impl PartitionView {
             key,
             shard: shard.try_into().unwrap_or_else(|_| unreachable!("at most 256 shards")),
             log,
+            objects: ArcSwapOption::empty(),
             config: ArcSwap::new(config),
             metrics,
             high_watermark,
@@ -137,6 +141,44 @@ impl PartitionView {
         self.rejections.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// The whole log, with the records that only the object store has.
+    pub fn reader(&self) -> LogReader {
+        LogReader { local: self.log.clone(), objects: self.objects.load_full() }
+    }
+
+    /// The log start offset that clients see.
+    pub fn start(&self) -> u64 {
+        let objects = self.objects.load();
+        let tiered = objects.as_ref().filter(|it| it.archived.is_tiered);
+        tiered.map_or_else(|| self.log.start(), |it| it.archived.start)
+    }
+
+    /// What the partition has in the object store.
+    pub fn archived(&self) -> Option<Arc<Archived>> {
+        self.objects.load().as_ref().map(|it| it.archived.clone())
+    }
+
+    /// See [`Archived::tiered_end`].
+    pub fn tiered_end(&self) -> u64 {
+        self.objects.load().as_ref().map_or(0, |it| it.archived.tiered_end())
+    }
+
+    /// Whether the partition is tiered, or is about to be.
+    pub fn uses_tiering(&self) -> bool {
+        self.config().tiering.is_some_and(|it| it.is_copying)
+            || self.archived().is_some_and(|it| it.is_tiered)
+    }
+
+    pub(super) fn set_archived(
+        &self,
+        archived: Arc<Archived>,
+        remote: Option<Arc<dyn RemoteTier>>,
+    ) {
+        let waker = self.waiters.clone().into();
+        self.objects.store(Some(Arc::new(Objects { archived, remote, waker })));
+    }
+
+    /// The local part of the log.
     pub fn log(&self) -> &LogView {
         &self.log
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::task::Waker;
+use std::task::{Wake, Waker};
 
 /// The long polls waiting on one partition. All are woken when more records are decided.
 #[derive(Debug, Default)]
@@ -23,6 +23,12 @@ struct Parked {
 pub struct Registration {
     waiters: Arc<Waiters>,
     id: u64,
+}
+
+impl Wake for Waiters {
+    fn wake(self: Arc<Self>) {
+        self.wake_all();
+    }
 }
 
 impl Waiters {

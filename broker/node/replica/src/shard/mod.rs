@@ -27,11 +27,13 @@ mod blank;
 mod checks;
 mod compaction;
 mod copying;
+mod deletion;
 mod disk_jobs;
 mod faults;
 mod leadership;
 mod outputs;
 mod partitions;
+mod pause;
 mod reconcile;
 mod reopen;
 mod requests;
@@ -151,6 +153,7 @@ pub struct Shard {
     reconciler: Reconciler,
     /// Batches of this turn. Those of one partition are in the order of their arrival.
     appends: Vec<Produced>,
+    pause: pause::Pause,
     wal: Wal,
     has_slow_syncs: bool,
     /// The partition that may have several syncs in flight.
@@ -187,6 +190,7 @@ impl Shard {
             confirmations: Vec::new(),
             reconciler: Reconciler::new(parts.recovered, parts.leftovers),
             appends: Vec::new(),
+            pause: pause::Pause::default(),
             wal: parts.wal,
             has_slow_syncs: false,
             overlapped: None,
@@ -327,9 +331,13 @@ impl Shard {
         self.continue_check(now)?;
         self.handle_jobs(now)?;
         self.resume()?;
-        self.append(now)?;
+        self.expire_pause(now);
+        if !self.is_paused() {
+            self.append(now)?;
+        }
         self.copy(now)?;
         self.resume_compaction(now);
+        self.hosts.set_paused(self.is_paused());
         self.hosts.step(&mut self.partitions, now, &mut self.effects)?;
         self.step_attached(now);
         let loads = self.hosts.take_loads().into_iter();
@@ -347,7 +355,7 @@ impl Shard {
         let waits = |key| {
             self.partitions.get(key).is_some_and(|it| it.is_taking_over() || it.log().is_lent())
         };
-        !self.appends.iter().map(|it| &it.item.key).all(waits)
+        !(self.is_paused() || self.appends.iter().map(|it| &it.item.key).all(waits))
             || !self.effects.unfinished.is_empty()
             || !self.inbox.is_empty()
             || self.is_reconciling()
@@ -369,6 +377,7 @@ impl Shard {
             self.attachments.next_timer_ms(),
             self.compactor.next_timer_ms(),
             self.copier.next_timer_ms,
+            self.pause.deadline_ms,
         ];
         timers.into_iter().flatten().min()
     }

@@ -405,7 +405,7 @@ impl Shard {
         partition.set_has_absent(image.absent.is_some());
         let preferred = image.replicas.first().filter(|_| image.change.is_none());
         partition.set_preferred_leader(preferred.map(|it| NodeId(it.0)));
-        partition.set_own_start(image.mirror.as_ref().and_then(|it| it.own_start()).unwrap_or(0));
+        partition.follow_origins(image, self.directory.remote.get());
         if image.is_only_on(me) {
             partition.handle_last_copy();
         }

@@ -14,8 +14,8 @@ use super::Shard;
 use crate::messages::{ControlMessage, PartitionMessage};
 use crate::metadata_quorum::METADATA_KEY;
 use crate::partition::{
-    AppendError, AppendRequest, DeleteReply, DeletionError, Partition, PartitionError,
-    PendingAppend, Produced, ReplicaStatus,
+    AppendError, AppendRequest, DeleteReply, Partition, PartitionError, PendingAppend, Produced,
+    ReplicaStatus,
 };
 
 /// A request to a shard.
@@ -48,10 +48,9 @@ impl Shard {
     ) -> Result<(), PartitionError> {
         match request {
             ShardRequest::Append(request) => self.gather_appends(request),
-            ShardRequest::Delete { key, before, reply } => match self.partitions.activate(&key) {
-                Some(partition) => partition.delete(before, Some(reply), &mut self.effects)?,
-                None => reply.send(Err(DeletionError::NotHosted)),
-            },
+            ShardRequest::Delete { key, before, reply } => {
+                self.delete_records(key, before, Some(reply))?
+            }
             ShardRequest::Serve { key, request } => self.serve(key, request, now),
             ShardRequest::Describe { reply } => reply.send(self.describe()),
             ShardRequest::Followers { key, reply } => {

@@ -35,9 +35,15 @@ impl Shard {
             match job {
                 Job::Serve(key, request) => self.serve(key, request, now),
                 Job::Append(request) => self.handle_request(ShardRequest::Append(request), now)?,
-                Job::Delete(key, before, reply) => {
+                Job::Pause(id, reply) => {
+                    self.pause(id, now);
+                    reply.send(());
+                }
+                Job::Unpause(id, reply) => reply.send(self.unpause(id)),
+                Job::Delete(key, before, reply) => self.delete_records(key, Some(before), reply)?,
+                Job::DeleteLocal(key, before, reply) => {
                     let Some(partition) = self.partitions.activate(&key) else { continue };
-                    partition.delete(Some(before), reply, &mut self.effects)?;
+                    partition.delete(Some(before), Some(reply), &mut self.effects)?;
                 }
                 Job::Inspect(key, look) => look(self.partitions.get(&key)),
                 Job::Confirm(key, round, reply) => {

@@ -68,6 +68,6 @@ impl Call for ReadOffsets {
     type Response = Option<Range<u64>>;
 
     fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
-        reply.send(calls.view(key).map(|view| view.log().start()..view.high_watermark()));
+        reply.send(calls.view(key).map(|view| view.start()..view.high_watermark()));
     }
 }

@@ -159,7 +159,7 @@ impl World {
     /// Gives the share partition an input, and then a step.
     fn run(&mut self, input: impl FnOnce(&mut SharePartition, &mut Step<'_>)) {
         let mut step = Step {
-            log: &self.log.view(),
+            log: &self.log.view().into(),
             high_watermark: self.log.end(),
             stable_end: self.stable_end.min(self.log.end()),
             now: self.now,

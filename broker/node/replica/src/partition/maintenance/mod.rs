@@ -12,12 +12,14 @@ use synod_cluster::kafka_config::{SharedConfig, TopicConfig};
 use synod_cluster::limits::{
     CHECK_QUORUM_TICKS, DATA_TICKS, PROBE_TICKS, REPLICA_TICK, RESEND_TICKS, WAL_APPEND_MAX_SIZE,
 };
+use synod_cluster::metadata::PartitionImage;
+use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_log::{Log, LogConfig, LogError};
 use synod_paxos::{NodeId, ReplicaConfig};
 
 use super::durability::Marks;
 use super::durability::change::Change;
-use super::{Effects, EndReason, OnDemand, Partition, PartitionError};
+use super::{Effects, EndReason, OnDemand, Partition, PartitionError, RemoteTier};
 
 /// Number of attempts to read a log's first batch.
 const READ_TRIES: usize = 3;
@@ -50,6 +52,40 @@ impl Partition {
         let config = self.view.config();
         self.log.set_config(log_config(&config, broker));
         self.in_sync.set_min_count(config.min_in_sync_replicas);
+    }
+
+    /// Takes from the metadata which records are in the object store, or come from elsewhere.
+    pub(crate) fn follow_origins(
+        &mut self,
+        image: &PartitionImage,
+        remote: Option<&Arc<dyn RemoteTier>>,
+    ) {
+        if let Some(archived) =
+            image.archived.as_ref().filter(|_| image.archived != self.view.archived())
+        {
+            self.view.set_archived(archived.clone(), remote.cloned());
+        }
+        let mirrored = image.mirror.as_ref().and_then(|it| it.own_start());
+        self.set_own_start(
+            mirrored.max(image.archived.as_ref().map(|it| it.own_start)).unwrap_or(0),
+        );
+    }
+
+    /// While a backup runs, retention keeps the records that are not uploaded.
+    pub(crate) fn set_backing_up(&mut self, is_backing_up: bool) {
+        self.is_backing_up = is_backing_up;
+    }
+
+    /// The first offset that the disk must keep. Services also read from the object store.
+    fn retention_floor(&self) -> u64 {
+        let view = &self.view;
+        if view.uses_tiering() && !is_planted(PlantedBug::TrimmedBeforeUpload) {
+            view.tiered_end()
+        } else if self.is_backing_up {
+            view.retention_floor().min(view.archived().map_or(0, |it| it.end()))
+        } else {
+            view.retention_floor()
+        }
     }
 
     /// Changes when writes count as durable. Writes that were reported as durable remain so.
@@ -143,7 +179,7 @@ impl Partition {
         }
         let retain = std::mem::take(&mut self.missed_retention);
         if retain && self.is_ready() && self.log.is_loaded() {
-            let upto = self.replica.decided_end().min(self.view.retention_floor());
+            let upto = self.replica.decided_end().min(self.retention_floor());
             if let Some(start) = self.log.retention_start(now_ms, upto) {
                 self.advance_start(start)?;
             }
@@ -192,11 +228,13 @@ pub fn log_config(topic: &TopicConfig, broker: &Config) -> LogConfig {
     let lag_max = if topic.compact { topic.compaction.lag_max } else { Duration::MAX };
     let segment_age = topic.segment_age.min(lag_max);
     let at_least_one = |size: u32| NonZeroU32::new(size).unwrap_or(NonZeroU32::MIN);
+    let local = topic.tiering.map(|it| (it.local_retention, it.local_retention_size));
+    let (retention, retention_size) = local.unwrap_or((topic.retention, topic.retention_size));
     LogConfig {
         segment_size: at_least_one(topic.segment_size),
         segment_ms: Some(ms(segment_age)),
-        retention_ms: topic.retention.filter(|_| topic.delete).map(ms),
-        retention_size: topic.retention_size.filter(|_| topic.delete),
+        retention_ms: retention.filter(|_| topic.delete).map(ms),
+        retention_size: retention_size.filter(|_| topic.delete),
         index_interval_size: at_least_one(topic.index_interval_size),
         producer_expiration_ms: ms(topic.producer_expiration),
         carry_max_size: if broker.storage.carrier_size.0 > 0 { WAL_APPEND_MAX_SIZE } else { 0 },

@@ -26,6 +26,12 @@ pub(crate) struct Admission<'a> {
 impl Admission<'_> {
     /// Whether the batch is to be appended, is a retry, or is rejected.
     pub(crate) fn check(&self, item: &AppendItem) -> Result<Verdict, AppendError> {
+        // After an unsafe recovery, the object store may have offsets that the log has lost.
+        if self.config.is_restoring || self.log.end() < self.view.tiered_end() {
+            let continues = item.mirrored_in == self.view.leading_round()
+                && item.batch.base_offset() == self.log.end();
+            return if continues { Ok(Verdict::Append) } else { Err(AppendError::NotReady) };
+        }
         if self.config.is_deleted
             && let Some(verdict) = self.judge_deleted(item.batch.header())
         {

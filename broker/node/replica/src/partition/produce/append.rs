@@ -58,7 +58,7 @@ pub struct AppendItem {
     pub claim: Option<Box<Claim>>,
     /// The number of the client's connection.
     pub connection: u64,
-    /// For a batch of a mirror, which keeps its offsets: the round in which it was fetched.
+    /// For a batch of a mirror or a backup, which keeps its offsets: the round that fetched it.
     pub mirrored_in: Option<u32>,
 }
 

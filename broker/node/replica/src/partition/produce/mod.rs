@@ -107,7 +107,7 @@ impl Partition {
         };
         match outcome {
             Ok(Stored { base_offset, end, log_append_time }) => {
-                let log_start_offset = self.log.start();
+                let log_start_offset = self.view.start();
                 let appended = Appended { base_offset, log_append_time, log_start_offset };
                 self.answers.wait(Waiting { end, slot, appended }, acks);
             }

@@ -1,0 +1,48 @@
+//! Holds back all appends of a shard for a moment, while a backup takes its cut.
+//!
+//! If all shards of a cluster are paused at one time, no record before their positions can depend
+//! on a record after them. The logs then look as they would after a power cut.
+
+use synod_cluster::planted::{PlantedBug, is_planted};
+use synod_cluster::state_log::Now;
+
+use super::Shard;
+use crate::calls::{PauseId, Positions};
+
+/// A pause ends by itself after this time, and its cut fails.
+const MAX_PAUSE_MS: u64 = 180;
+
+#[derive(Debug, Default)]
+pub(super) struct Pause {
+    /// Ids ascend, so a late request cannot begin a pause again.
+    id: PauseId,
+    pub(super) deadline_ms: Option<u64>,
+    positions: Positions,
+}
+
+impl Shard {
+    pub(super) fn pause(&mut self, id: PauseId, now: Now) {
+        if id > self.pause.id {
+            let led = self.partitions.all().filter_map(|it| Some((it.key(), it.position()?)));
+            let deadline_ms = self.pause.deadline_ms.or(Some(now.mono_ms + MAX_PAUSE_MS));
+            self.pause = Pause { id, deadline_ms, positions: led.collect() };
+        }
+    }
+
+    /// Returns the positions if nothing has been appended since the pause began.
+    pub(super) fn unpause(&mut self, id: PauseId) -> Option<Positions> {
+        let next = (id >= self.pause.id).then(|| Pause { id, ..Pause::default() })?;
+        let ended = std::mem::replace(&mut self.pause, next);
+        (ended.id == id && ended.deadline_ms.is_some()).then_some(ended.positions)
+    }
+
+    pub(super) fn expire_pause(&mut self, now: Now) {
+        if self.pause.deadline_ms.is_some_and(|it| it <= now.mono_ms) {
+            self.unpause(self.pause.id);
+        }
+    }
+
+    pub(super) fn is_paused(&self) -> bool {
+        self.pause.deadline_ms.is_some() && !is_planted(PlantedBug::CutWithoutPause)
+    }
+}
