@@ -10,8 +10,8 @@ use crate::Fault;
 /// Most gaps in one hole. No real log has more than 2^41 offsets without a record.
 const HOLE_GAP_COUNT: u64 = 1024;
 
-/// The leader epoch of a gap that precedes no batch.
-const NO_EPOCH: i32 = -1;
+/// The leader epoch of a batch that does not come from the source.
+pub(crate) const NO_EPOCH: i32 = -1;
 
 /// Checks the batches of a fetch response, whose last one may be incomplete. Markers get this
 /// broker's encoding, and empty batches become gaps; all others stay as they are.

@@ -95,6 +95,32 @@ fn reversed_mirror_stops_if_its_shorter_log_has_other_records() {
 }
 
 #[test]
+fn rewind_saves_the_divergent_end_and_does_not_fetch_the_shared_records_again() {
+    let ((_source, old), (target, new)) = (start(&[]), start(&[]));
+    old.run("topic create t -p 2");
+    old.produce("t -K :", 0..20_000);
+    old.run("group reset readers --topic t --to-offset 5");
+    new.run(&format!("mirror create old --source {}", old.0));
+    new.catch_up();
+    new.run("mirror failover old --yes");
+    old.feed("produce t -p 1", "lost");
+    new.produce("t -K :", 0..10);
+    old.run(&format!("mirror create old --source {} --reverse", new.0));
+    old.fails("mirror status old --wait=60", "synod mirror rewind");
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("saved");
+    let rewind = format!("mirror rewind old t --save {}", file.display());
+    old.until(&format!("{rewind}/absent"), "cannot write");
+    assert!(old.run(&rewind).starts_with("saved 1 record "));
+    assert!(std::fs::read_to_string(file).expect("a file").contains(r#""value":"lost""#));
+    old.catch_up();
+    let sent = sample(&scrape(&target), r#"synod_topic_sent_records_total{topic="t"}"#);
+    assert!(sent.expect("a metric") < 100.0, "{sent:?}");
+    assert!(old.records("t") == new.records("t") && old.offsets("readers") == [5, 5]);
+    old.fails(&rewind, "is not known to have diverged");
+}
+
+#[test]
 fn each_lost_part_of_the_source_stops_its_partition_and_no_other() {
     let ((mut source, old), (target, new)) = (start(&[]), start(&[]));
     let topics = ["trimmed", "deleted", "recreated", "truncated", "healthy"];

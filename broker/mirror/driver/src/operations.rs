@@ -5,6 +5,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use synod_node::controller::mirrors::MirrorRequest;
 use synod_node::metadata::{AdminError, AdminErrorKind, JOB_LEVEL};
+use synod_server::random_topic_id;
 use synod_wire::mirror::{MirrorOperation, MirrorSettings, split_patterns};
 
 use super::host::Host;
@@ -37,6 +38,18 @@ pub(super) async fn operate(
                 return Err(invalid(format!("excluding topics needs cluster version {JOB_LEVEL}")));
             }
             source_cluster_id(host, &name, settings).await.map_err(invalid)?
+        }
+        MirrorOperation::Rewind(topic) => {
+            let image = host.image();
+            let topics = image
+                .mirrors()
+                .iter()
+                .filter(|it| it.name == name)
+                .flat_map(|it| image.mirrored_topics(it.id));
+            let old = topics.into_iter().find(|it| *it.0.name == **topic).map(|it| it.0.id);
+            let old = old.ok_or_else(|| invalid("the mirror has no such topic".into()))?;
+            host.change(MirrorRequest::Rewind { old, new: random_topic_id()? }).await?;
+            return Ok("null".into());
         }
         _ => String::new(),
     };

@@ -1,5 +1,7 @@
 //! The conditions under which a copy may continue.
 
+use std::ops::Range;
+
 use synod_node::metadata::mirror::MirroredPartition;
 use synod_node::planted::{PlantedBug, is_planted};
 
@@ -29,26 +31,27 @@ pub(super) fn check_prefix(
     }
 }
 
-/// Before a reversed mirror copies its first batch, checks that the source has all of the local
-/// log. `epoch_end` gives the end of the local records up to a leader epoch.
-pub(super) fn check_shared(
+/// Before a reversed mirror copies its first batch: the end of the local log that the source lacks.
+/// `epoch_end` gives the end of the local records up to a leader epoch.
+pub(super) fn divergent_offsets(
     known: &MirroredPartition,
     end: u64,
     epoch_end: impl Fn(u32) -> u64,
-) -> Result<(), Fault> {
-    let Some(shared_end) = known.shared_end.filter(|_| known.epoch_before(end).is_none()) else {
-        return Ok(());
-    };
+) -> Option<Range<u64>> {
+    let shared_end = known.shared_end.filter(|_| known.epoch_before(end).is_none())?;
     let same_end = known.shared_epoch.map_or(end, |epoch| epoch_end(epoch.cast_unsigned()));
-    let cause = match same_end < shared_end.min(end) {
-        true => "has other records at",
-        false if shared_end < end => "never got",
-        false => return Ok(()),
-    };
+    Some(same_end.min(shared_end).min(end)..end)
+}
+
+pub(super) fn check_shared(
+    known: &MirroredPartition,
+    divergent: Option<Range<u64>>,
+) -> Result<(), Fault> {
+    let Some(Range { start, end }) = divergent.filter(|it| !it.is_empty()) else { return Ok(()) };
+    let cause = if known.shared_end == Some(start) { "never got" } else { "has other records at" };
     Err(Fault::lasting(format!(
-        "the source {cause} offsets {} to {} of this partition; save them with `synod consume \
-         --json`, then {REMEDY}",
-        same_end.min(shared_end),
+        "the source {cause} offsets {start} to {} of this partition; save them and cut them off \
+         with `synod mirror rewind`, or {REMEDY}",
         end - 1
     )))
 }
@@ -78,6 +81,14 @@ pub(super) fn check_compaction(behind_ms: i64, retention_ms: i64) -> Result<(), 
 mod tests {
     use super::*;
 
+    fn compare(
+        known: &MirroredPartition,
+        end: u64,
+        epoch_end: impl Fn(u32) -> u64,
+    ) -> Result<(), Fault> {
+        check_shared(known, divergent_offsets(known, end, epoch_end))
+    }
+
     #[test]
     fn a_copy_continues_only_where_the_source_has_its_last_epoch_up_to_its_end() {
         let epochs = vec![(0, -1), (5, 2), (20, 4)];
@@ -98,19 +109,17 @@ mod tests {
     #[test]
     fn a_reversed_copy_must_have_nothing_that_the_source_lacks() {
         let mut known = MirroredPartition { shared_end: Some(7), ..MirroredPartition::default() };
-        assert_eq!(check_shared(&known, 7, |_| 7), Ok(()));
-        assert!(
-            check_shared(&known, 9, |_| 9).unwrap_err().reason.contains("never got offsets 7 to 8")
-        );
+        assert_eq!(compare(&known, 7, |_| 7), Ok(()));
+        assert!(compare(&known, 9, |_| 9).unwrap_err().reason.contains("never got offsets 7 to 8"));
         known.shared_epoch = Some(1);
-        assert_eq!(check_shared(&known, 5, |_| 5), Ok(()), "it has only lost its end");
+        assert_eq!(compare(&known, 5, |_| 5), Ok(()), "it has only lost its end");
         assert!(
-            check_shared(&known, 5, |_| 2)
+            compare(&known, 5, |_| 2)
                 .unwrap_err()
                 .reason
                 .contains("other records at offsets 2 to 4")
         );
         known.epochs.push((7, 3));
-        assert_eq!(check_shared(&known, 9, |_| 7), Ok(()));
+        assert_eq!(compare(&known, 9, |_| 7), Ok(()));
     }
 }

@@ -10,7 +10,7 @@ use synod_node::attached::Context;
 use synod_node::calls::{Caller, Port};
 use synod_node::controller::request::LedPartition;
 use synod_node::metadata::mirror::{MirroredPartition, Seal};
-use synod_node::metadata::{TopicId, TopicImage, named};
+use synod_node::metadata::{JOB_LEVEL, TopicId, TopicImage, named};
 use synod_node::partition::{
     Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, MemoryShare,
     PartitionView,
@@ -19,7 +19,8 @@ use synod_node::planted::{PlantedBug, is_planted};
 use synod_node::state_log::Now;
 use synod_wire::mirror::{MirrorState, MirroredPartitionStatus};
 
-use super::checks::{check_compaction, check_prefix, check_shared, deleted};
+use super::checks::{check_compaction, check_prefix, check_shared, deleted, divergent_offsets};
+use super::predecessor;
 use crate::batches::{Run, aborts};
 use crate::lag::Lag;
 use crate::{Fault, Fetched, Hub, Located, Place, Read};
@@ -258,7 +259,7 @@ impl Leader {
                 // A replica that is copied later must see every open transaction, or it would not
                 // abort it in a failover.
                 let own_start = source_start.min(it.view.last_stable_offset());
-                if own_start > it.view.log().start() {
+                if own_start > it.view.start() {
                     self.appends.calls().delete_here(it.view.key(), own_start);
                 }
                 let run = Run::new((end, start), batches, || it.view.log().open_transactions())?;
@@ -295,7 +296,17 @@ impl Leader {
         }
         // What lies before the start is about to be deleted.
         if known.start.is_some_and(|start| end >= start) {
-            check_shared(known, end, |epoch| it.view.log().end_as_of(epoch))?;
+            let divergent =
+                divergent_offsets(known, end, |epoch| it.view.reader().end_as_of(epoch));
+            if divergent.is_some()
+                && divergent != known.divergent
+                && self.reads.calls().image().has_level(JOB_LEVEL)
+            {
+                self.reading = Reading::Located(*source);
+                self.send(MirroredPartition { divergent, ..it.next() });
+                return Ok(());
+            }
+            check_shared(known, divergent)?;
             check_prefix(known, end, source)?;
         }
         self.source_epoch = Some(source.leader_epoch);
@@ -396,6 +407,15 @@ impl Leader {
         let (leader_epoch, offset) =
             (self.source_epoch.unwrap_or(-1), end.max(it.known.start.unwrap_or(0)));
         let reply = self.reads.reply(Response::Fetched).or_if_dropped(Err(unserved()));
+        let (calls, source_end) = (self.reads.calls(), self.lag.source_end.map_or(0, |it| it.0));
+        let local = it.known.predecessor.filter(|_| self.fault.is_none());
+        if let Some(read) = local
+            .and_then(|old| predecessor::reader(calls, old, it.place.partition, offset, source_end))
+        {
+            calls.spawn(|| reply.send(read()));
+            (self.reading, self.read_from) = (Reading::InFlight, end);
+            return;
+        }
         self.read(it, end, Read::Fetch { leader_epoch, offset, reply });
     }
 

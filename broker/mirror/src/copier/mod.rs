@@ -2,6 +2,7 @@
 
 mod checks;
 mod leader;
+mod predecessor;
 
 use std::sync::Arc;
 

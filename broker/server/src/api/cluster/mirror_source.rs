@@ -30,6 +30,9 @@ pub(crate) async fn handle(context: &Context, query: SourceQuery) -> Result<Valu
             let topic = open(context, &Queue::named(&topic), FIND)?;
             topic.partitions.iter().map(|it| it.mirror.as_ref()?.last_copied_epoch()).collect()
         }
+        SourceQuery::DivergentOffsets { topic } => {
+            json!(open(context, &Queue::named(&topic), FIND)?.divergent_offsets())
+        }
         SourceQuery::AllowsWithoutAcl if context.may_cluster() => {
             context.config().acl.allow_without_rules.into()
         }

@@ -78,7 +78,9 @@ async fn operate(
     let (principal, host) = (field(context.principal()), context.peer().ip());
     let mirror = field(&name);
     tracing::info!(target: AUDIT, principal, %host, mirror, ?operation, "mirror operation requested");
-    if operation == MirrorOperation::Delete(true) && !context.config().delete_topic_enable {
+    if matches!(operation, MirrorOperation::Delete(true) | MirrorOperation::Rewind(_))
+        && !context.config().delete_topic_enable
+    {
         return Err((ErrorCode::TOPIC_DELETION_DISABLED, Some(delete_topics::DISABLED.into())));
     }
     let (reply, outcome) = answer();

@@ -5,6 +5,7 @@ mod configure;
 mod copy_back;
 mod import_users;
 mod promote;
+mod rewind;
 mod source;
 mod status;
 mod verify;
@@ -40,6 +41,8 @@ pub enum MirrorCommand {
     Promote(promote::PromoteArgs),
     /// Make topics writable now, without the records that are not copied yet
     Failover(promote::PromoteArgs),
+    /// Save and cut off the records of a topic that a reversed mirror's source lacks
+    Rewind(rewind::RewindArgs),
     /// Copy new records and group offsets back to Apache Kafka, at the same offsets
     CopyBack(copy_back::CopyBackArgs),
     /// Import SCRAM users from a dump of Apache Kafka's metadata log
@@ -66,6 +69,7 @@ pub(crate) async fn run(command: MirrorCommand) -> Result<(), Failure> {
         MirrorCommand::Resume(args) => args.run(MirrorOperation::Resume, "resumed").await,
         MirrorCommand::Promote(args) => promote::promote(args).await,
         MirrorCommand::Failover(args) => promote::fail_over(args).await,
+        MirrorCommand::Rewind(args) => Box::pin(rewind::run(args)).await,
         MirrorCommand::CopyBack(args) => Box::pin(copy_back::run(args)).await,
         MirrorCommand::ImportUsers(args) => import_users::run(args).await,
         MirrorCommand::Delete(args) => configure::delete(args).await,

@@ -94,8 +94,9 @@ const SHORT_WAIT: Duration = Duration::from_millis(10);
 /// the fetch's wait ends.
 const LONG_WAIT: Duration = Duration::from_secs(5);
 
-fn consumer(cluster: &Cluster, wait: Duration) -> Result<Consumer, Error> {
+fn consumer(cluster: &Cluster, isolation: Isolation, wait: Duration) -> Result<Consumer, Error> {
     let config = ConsumerConfig::default()
+        .isolation(isolation)
         .offset_reset(OffsetReset::Fail)
         .max_fetch_wait(wait)
         .retry_timeout(Some(cluster.config().operation_timeout));
@@ -107,6 +108,7 @@ pub(super) struct Reader {
     cluster: Cluster,
     consumer: Consumer,
     waits_long: bool,
+    isolation: Isolation,
     /// `None` when the range has been fetched.
     range: Option<(TopicPartition, i64)>,
     records: VecDeque<ConsumerRecord>,
@@ -114,8 +116,20 @@ pub(super) struct Reader {
 
 impl Reader {
     pub(super) fn new(admin: &Admin) -> Result<Reader, Error> {
-        let (cluster, consumer) = (admin.cluster().clone(), consumer(admin.cluster(), SHORT_WAIT)?);
-        Ok(Reader { cluster, consumer, waits_long: false, range: None, records: VecDeque::new() })
+        Reader::with_isolation(admin, Isolation::ReadCommitted)
+    }
+
+    pub(super) fn with_isolation(admin: &Admin, isolation: Isolation) -> Result<Reader, Error> {
+        let (cluster, consumer) =
+            (admin.cluster().clone(), consumer(admin.cluster(), isolation, SHORT_WAIT)?);
+        Ok(Reader {
+            cluster,
+            consumer,
+            isolation,
+            waits_long: false,
+            range: None,
+            records: VecDeque::new(),
+        })
     }
 
     pub(super) async fn open(
@@ -125,7 +139,7 @@ impl Reader {
     ) -> Result<(), Error> {
         self.records.clear();
         if std::mem::take(&mut self.waits_long) {
-            self.consumer = consumer(&self.cluster, SHORT_WAIT)?;
+            self.consumer = consumer(&self.cluster, self.isolation, SHORT_WAIT)?;
         }
         self.range = (!range.is_empty()).then(|| (partition.clone(), range.end));
         let start = Start::Offset(range.start.cast_unsigned());
@@ -142,7 +156,7 @@ impl Reader {
             if position >= *end {
                 self.range = None;
             } else if empty_polls == 50 && !std::mem::replace(&mut self.waits_long, true) {
-                self.consumer = consumer(&self.cluster, LONG_WAIT)?;
+                self.consumer = consumer(&self.cluster, self.isolation, LONG_WAIT)?;
                 self.consumer
                     .assign([(partition.clone(), Start::Offset(position.cast_unsigned()))])
                     .await?;
