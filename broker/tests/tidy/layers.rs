@@ -19,6 +19,7 @@ fn packages_depend_downwards_only() {
         ("broker/node/queues", with_io),
         ("broker/node/replica", with_io),
         ("broker/mirror", &["synod-broker", "synod-cli*", "synod-server", "tokio*", "getrandom"]),
+        ("broker/archive", &["synod-broker", "synod-cli*", "synod-server", "hyper*", "getrandom"]),
         ("broker/server", &["synod-broker", "synod-benches", "synod-cli*"]),
         ("broker/sqs", &["synod-broker", "synod-cli*", "synod-log", "synod-node"]),
         ("broker", &["synod-simulator"]),
@@ -101,6 +102,20 @@ const MODULES: &[(&str, &[&str])] = &[
     ),
     ("broker/node/groups/src/", &["groups", "transactions"]),
     ("broker/node/queues/src/", &["deduplication queues schedule"]),
+    (
+        "broker/archive/src/",
+        &[
+            "fault",
+            "format hub store",
+            "cache context",
+            "objects",
+            "manifest peers",
+            "catalog leader",
+            "cleanup jobs verify",
+            "commands",
+            "service",
+        ],
+    ),
     (
         "broker/server/src/",
         &[

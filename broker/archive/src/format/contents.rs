@@ -1,0 +1,80 @@
+//! The object that describes all of a backup.
+
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use synod_node::metadata::archive::Extent;
+use synod_node::metadata::image::ConfigMap;
+use synod_node::metadata::{MetadataRecord, TopicId};
+use synod_node::partition::Position;
+use synod_node::text::shown;
+
+use crate::fault::{Fault, Result};
+
+/// A cluster at one moment, without its brokers.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Contents {
+    /// Including the internal ones, which have the groups, transactions, queues and keys.
+    pub topics: Vec<SavedTopic>,
+    /// Users, ACLs, quotas, settings and mirrors, in the format of the metadata log.
+    pub records: Vec<MetadataRecord>,
+    /// The first producer id that was free.
+    pub producer_id_end: u64,
+}
+
+/// A topic in a backup.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SavedTopic {
+    /// A restored cluster keeps it.
+    pub id: TopicId,
+    /// Its name at the cut.
+    pub name: String,
+    /// The settings that it overrides.
+    pub configs: ConfigMap,
+    /// That of its first partition.
+    pub replication_factor: usize,
+    /// By index.
+    pub partitions: Vec<SavedPartition>,
+}
+
+/// A partition in a backup.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SavedPartition {
+    /// The log at the cut.
+    pub position: Position,
+    /// Its records; `None` if it had none.
+    pub root: Option<Extent>,
+    /// A restore leaves the records before this offset in the store.
+    pub tiered_end: u64,
+    /// The topic in whose directory the objects are.
+    pub origin: TopicId,
+}
+
+impl SavedPartition {
+    /// The offsets that a restore copies to the disks.
+    pub fn local(&self) -> Range<u64> {
+        self.tiered_end.max(self.position.start)..self.position.end
+    }
+
+    pub(crate) fn size(&self) -> u64 {
+        self.root.as_ref().map_or(0, |it| it.size)
+    }
+
+    /// The part of its records within these offsets.
+    pub(crate) fn within(&self, offsets: Range<u64>) -> Option<Extent> {
+        self.root.clone()?.within(&offsets)
+    }
+}
+
+impl Contents {
+    pub(crate) fn topic(&self, name: &str) -> Result<&SavedTopic> {
+        let missing = || Fault::Rejected(format!("the backup has no topic {}", shown(name)));
+        self.topics.iter().find(|it| it.name == name).ok_or_else(missing)
+    }
+
+    /// All partitions, with their indexes.
+    pub fn partitions(&self) -> impl Iterator<Item = (&SavedTopic, u32, &SavedPartition)> {
+        let topics = self.topics.iter();
+        topics.flat_map(|topic| (0..).zip(&topic.partitions).map(move |(at, it)| (topic, at, it)))
+    }
+}

@@ -1,0 +1,81 @@
+//! The cut: the positions of all partitions, and the metadata, at one moment.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use futures_util::future::try_join_all;
+use synod_log::PartitionKey;
+use synod_node::calls::{Job, PauseId};
+use synod_node::metadata::MetadataImage;
+use synod_node::partition::Position;
+
+use crate::context::{Archive, request};
+use crate::fault::{Result, unavailable};
+use crate::leader::Leader;
+use crate::peers::{Positions, Request};
+
+pub(super) struct Cut {
+    pub(super) time_ms: i64,
+    pub(super) image: Arc<MetadataImage>,
+    /// Has every partition of the image's topics.
+    pub(super) positions: BTreeMap<PartitionKey, Position>,
+}
+
+/// Pauses all brokers for one round trip. The caller must still be the controller of `round`
+/// afterwards, because only that proves that no partition had a later leader.
+pub(super) async fn take(archive: &Archive, round: u32) -> Result<Cut> {
+    let (brokers, id) = (archive.live_brokers(), (round, archive.next_number()));
+    // A broker that does not respond would make the others wait for the whole pause.
+    archive.call_all::<()>(&brokers, Request::Ping).await.into_iter().collect::<Result>()?;
+    let paused = archive.call_all::<()>(&brokers, Request::Pause(id)).await;
+    let (image, time_ms) = (archive.image(), archive.now().wall_ms);
+    let responses = archive.call_all::<Positions>(&brokers, Request::Unpause(id)).await;
+    paused.into_iter().collect::<Result>()?;
+    let mut led = BTreeMap::new();
+    for response in responses {
+        led.extend(response?.into_iter().map(|(topic, index, it)| ((topic, index, it.round), it)));
+    }
+    let mut positions = BTreeMap::new();
+    for topic in image.topics() {
+        for (index, partition) in (0..).zip(&topic.partitions) {
+            let position = led.remove(&(topic.id.bytes(), index, partition.round));
+            let offline = || unavailable(format!("partition {}-{index} has no leader", topic.name));
+            positions.insert(topic.id.partition(index), position.ok_or_else(offline)?);
+        }
+    }
+    Ok(Cut { time_ms, image, positions })
+}
+
+/// Gives a job to each shard, and collects the responses.
+async fn on_all_shards<T: Send + 'static>(
+    archive: &Archive,
+    job: impl Fn(synod_node::reply::Reply<T>) -> Job,
+) -> Result<Vec<T>> {
+    let calls = &archive.calls;
+    try_join_all(
+        (0..calls.shard_count()).map(|shard| request(|reply| calls.submit(shard, job(reply)))),
+    )
+    .await
+}
+
+pub(crate) async fn pause(archive: &Archive, id: PauseId) -> Result {
+    on_all_shards(archive, |reply| Job::Pause(id, reply)).await.map(drop)
+}
+
+/// Leaves out the partitions whose leader changes before their positions are decided.
+pub(crate) async fn unpause(archive: &Rc<Archive>, id: PauseId) -> Result<Positions> {
+    let mut positions = Vec::new();
+    for shard in on_all_shards(archive, |reply| Job::Unpause(id, reply)).await? {
+        for (key, it) in
+            shard.ok_or_else(|| unavailable("the brokers took too long to pause for the cut"))?
+        {
+            if let Ok(leader) = Leader::of(archive, key)
+                && leader.wait_until_decided(it.round, it.end).await.is_ok()
+            {
+                positions.push((key.topic, key.partition, it));
+            }
+        }
+    }
+    Ok(positions)
+}
