@@ -8,6 +8,23 @@ use std::time::{Duration, Instant};
 
 use synod_log::ProducerState;
 use synod_log::key::PartitionKey;
+use synod_mirror::Hub;
+use synod_node::calls::{Calls, CallsParts};
+use synod_node::config::Config;
+use synod_node::controller::awaits_vote;
+use synod_node::directory::Directory;
+use synod_node::groups::{GroupCounters, Overviews};
+use synod_node::kafka_config::{ConfigView, StaticConfigs, TopicConfig, address_limits};
+use synod_node::kv::Forwarder;
+use synod_node::memory::Budgets;
+use synod_node::metadata::{
+    BrokerId, IncarnationId, Membership, MetadataImage, TopicId, TopicImage,
+};
+use synod_node::metadata_quorum::METADATA_KEY;
+use synod_node::partition::{ReplicaFault, ReplicaFaults, ReplicaStatus};
+use synod_node::routes::routes;
+use synod_node::security::Quota;
+use synod_node::shard::{ShardRequest, shard_of};
 use synod_paxos::NodeId;
 use synod_wire::health::{MajorityLost, MetadataFault};
 use tokio::sync::watch;
@@ -32,24 +49,6 @@ use crate::redirects::Redirects;
 use crate::security::throttles::Throttles;
 use crate::share_sessions::ShareSessions;
 use crate::timeline::Timeline;
-use synod_mirror::Hub;
-use synod_node::calls::{Calls, CallsParts};
-use synod_node::config::Config;
-use synod_node::controller::awaits_vote;
-use synod_node::directory::Directory;
-use synod_node::groups::{GroupCounters, Overviews};
-use synod_node::kafka_config::{ConfigView, StaticConfigs, TopicConfig, address_limits};
-use synod_node::kv::Forwarder;
-use synod_node::memory::Budgets;
-use synod_node::metadata::{
-    BrokerId, IncarnationId, Membership, MetadataImage, TopicId, TopicImage,
-};
-use synod_node::metadata_quorum::METADATA_KEY;
-use synod_node::partition::ReplicaStatus;
-use synod_node::partition::{ReplicaFault, ReplicaFaults};
-use synod_node::routes::routes;
-use synod_node::security::Quota;
-use synod_node::shard::{ShardRequest, shard_of};
 
 /// A running broker's shared state. Everything in it is read without a lock on the request path.
 #[derive(Debug)]
@@ -61,6 +60,7 @@ pub(crate) struct Broker {
     calls: Calls,
     kv: Forwarder,
     mirrors: Arc<Hub>,
+    archive: Arc<synod_archive::Hub>,
     sessions: Sessions,
     share_sessions: ShareSessions,
     unauthenticated: UnauthenticatedConnections,
@@ -113,6 +113,7 @@ impl Broker {
         let faults = parts.shards.iter().map(|_| Mutex::default()).collect();
         let (directory, kv) = (Arc::<Directory>::default(), Forwarder::default());
         let mirrors = Arc::<Hub>::default();
+        let archive = Arc::<synod_archive::Hub>::default();
         let transport =
             PeerTransport { links: parts.call_links.clone(), image: parts.image.clone() };
         let calls = Calls::new(CallsParts {
@@ -121,7 +122,7 @@ impl Broker {
             shard_count: parts.shards.len(),
             config: parts.config.clone(),
             directory: directory.clone(),
-            routes: routes(&kv).into_iter().chain([mirrors.route()]).collect(),
+            routes: routes(&kv).into_iter().chain([mirrors.route(), archive.route()]).collect(),
             transport: Box::new(transport),
         });
         let state_budgets = Budgets::new(&parts.config.memory);
@@ -140,6 +141,7 @@ impl Broker {
             calls,
             kv,
             mirrors,
+            archive,
             sessions: Sessions::new(crate::limits::FETCH_SESSIONS),
             group_counters: Arc::default(),
             group_overviews: Arc::default(),
@@ -270,6 +272,10 @@ impl Broker {
 
     pub(crate) fn mirrors(&self) -> &Arc<Hub> {
         &self.mirrors
+    }
+
+    pub(crate) fn archive(&self) -> &Arc<synod_archive::Hub> {
+        &self.archive
     }
 
     pub(crate) fn controller(&self) -> &ControllerHandle {

@@ -1,6 +1,7 @@
 //! Broker lifecycle: opens the data directory, starts the shards, serves clients and shuts down.
 
 mod addresses;
+mod archive;
 mod calls;
 mod drain;
 mod entry;
@@ -164,6 +165,7 @@ async fn take_part(
     let ready = async {
         server.wait_ready().await?;
         timekeeping::start(&server.broker.config().data_dir).await;
+        archive::restore(&server.broker, &server.health).await?;
         drain::drain_if_configured(&server.broker).await;
         new_users.create(&server.broker).await.map_err(ServeError::Security)
     };
@@ -281,7 +283,7 @@ struct Server {
 impl Server {
     /// Opens the data directory's storage and starts the shards.
     fn start(entry: Entry) -> Result<Server, ServeError> {
-        let Entry { config, metrics, health, listeners, http, peers, own, claimed } = entry;
+        let Entry { config, metrics, health, listeners, http, peers, own, claimed, store } = entry;
         let (id, incarnation, is_sole) =
             (peers.id(), own.incarnation, claimed.initial_membership().is_none());
         health.set(Readiness::Starting("opening partitions".into()));
@@ -310,6 +312,7 @@ impl Server {
             call_links: Some(peers.call_links()),
             contacts: peers.contacts(),
         }));
+        store.map(|it| archive::start(&broker, it)).transpose().map_err(ServeError::Thread)?;
         let endpoints = endpoints(&config, &peers, &listeners, http.local_addr());
         let (group, metadata) =
             group_parts(&broker, &storage, &peers, (incarnation, endpoints), publisher)?;

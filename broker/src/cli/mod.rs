@@ -26,8 +26,8 @@ use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
 use synod_benches::cli::BenchCommand;
 use synod_client::cli::{
-    AccessKeyCommand, ClientCommand, ClusterCommand, MirrorCommand, QueueCommand, SecurityCommand,
-    StoreCommand,
+    AccessKeyCommand, BackupCommand, ClientCommand, ClusterCommand, MirrorCommand, QueueCommand,
+    SecurityCommand, StoreCommand,
 };
 
 /// Exit code of a wrong command line or configuration.
@@ -69,6 +69,9 @@ enum Command {
     /// Copy another cluster with the same offsets, to move from it or to stand in for it
     #[command(subcommand, alias = "mirrors")]
     Mirror(Box<MirrorCommand>),
+    /// Back up the running cluster to an object store, and restore topics
+    #[command(subcommand, alias = "backups")]
+    Backup(Box<BackupCommand>),
     #[command(flatten)]
     Store(Box<StoreCommand>),
     #[command(flatten)]
@@ -151,6 +154,7 @@ impl Command {
             Command::Store(command) => run_client(command.run()),
             Command::Security(command) => run_client(command.run()),
             Command::AccessKey(command) => run_client(command.run()),
+            Command::Backup(command) => run_client(command.run()),
             Command::Cert(args) => args.run(),
             Command::Bench(command) => run_client(command.run()),
             Command::Log(command) => command.run(),

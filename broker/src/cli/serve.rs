@@ -70,6 +70,9 @@ pub(super) struct ConfigArgs {
     /// Join a running cluster through these peer addresses; without --node-id, an id is assigned
     #[arg(long, value_name = "HOST:PORT,...")]
     join: Option<String>,
+    /// Make a new cluster from this backup in object_store.url; give it to all initial brokers
+    #[arg(long, value_name = "NAME")]
+    restore: Option<String>,
     /// Rack (failure domain) of this broker
     #[arg(long, value_name = "NAME")]
     rack: Option<String>,
@@ -206,6 +209,7 @@ impl ConfigArgs {
             ("--sqs-listen", "sqs_listen", self.sqs_listen),
             ("--cluster", "cluster", self.cluster),
             ("--join", "join", self.join),
+            ("--restore", "backup.restore", self.restore),
             ("--rack", "rack", self.rack),
             ("--shards", "shards", self.shards),
             ("--auto-create-topics", "auto_create_topics", self.auto_create_topics),
@@ -235,6 +239,7 @@ mod tests {
             http_listen: Some("d:4".into()),
             kv_listen: Some("e:5".into()),
             sqs_listen: Some("f:6".into()),
+            restore: None,
             cluster: Some("2@a:1".into()),
             rack: Some("r".into()),
             shards: Some("3".into()),

@@ -545,6 +545,21 @@ pub(super) static SETTINGS: &[Setting] = &[
         "URL of the schema registry by which the console decodes records."
     ),
     setting!(console.registry_password_file, "File with the password of registry_url's user."),
+    setting!(
+        object_store.url,
+        "Store for backups and tiered topics, the same on all brokers: file:///DIR, \
+         s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://ACCOUNT/CONTAINER/PREFIX."
+    ),
+    setting!(object_store.endpoint_url, "URL of a compatible service. Unset: the cloud's own."),
+    setting!(object_store.region, "Region of an S3 bucket. Unset: us-east-1."),
+    setting!(object_store.credentials_file, "File with the store's credentials. It may change."),
+    setting!(object_store.credentials_source, "Instead of a file: environment or instance."),
+    setting!(object_store.ca_file, "PEM file with the store's CAs. Unset: those of the system."),
+    setting!(object_store.upload_interval, "Longest wait of a tiered record for its upload."),
+    setting!(object_store.cleanup_interval, "Time between two deletions of unused objects."),
+    setting!(backup.interval, "Time between scheduled backups; 0s disables them."),
+    setting!(backup.retention, "Age at which scheduled backups are deleted, except the newest."),
+    setting!(backup.restore, "Backup from which a new cluster is restored."),
     setting!(audit.file, "File that the audit log is appended to. Unset: stderr."),
     setting!(
         audit.level,

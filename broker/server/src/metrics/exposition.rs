@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::archive::archive;
 use super::budgets::budgets;
 use super::encode::{CONTENT_TYPE, Encoder, Kind, label};
 use super::groups::groups;
@@ -54,6 +55,7 @@ impl Metrics {
             partitions(&mut out, &snapshot.partitions);
             schedules(&mut out, &snapshot.partitions);
             mirrors(&mut out, &snapshot.mirrors);
+            snapshot.archive.iter().for_each(|it| archive(&mut out, it));
             kafka_exporter(&mut out, &snapshot, &counts);
             groups(&mut out, &snapshot.groups);
         }

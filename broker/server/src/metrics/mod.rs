@@ -4,6 +4,7 @@
 //! [`TopicsMetrics`] take a lock, so partitions keep the `Arc` of their topic. Values that
 //! partitions and budgets already track are not duplicated: a scrape reads them through [`Source`].
 
+mod archive;
 mod budgets;
 mod device;
 mod encode;

@@ -45,6 +45,8 @@ pub struct Snapshot {
     pub groups: GroupsSnapshot,
     /// The mirrors, with this broker's part of their status.
     pub mirrors: Vec<MirrorStatus>,
+    /// `None` without an object store.
+    pub archive: Option<(synod_archive::Stats, synod_wire::backup::ArchiveStatus)>,
     /// Partitions that this broker knows of, in order of topic and partition.
     pub partitions: Vec<PartitionSnapshot>,
 }

@@ -126,6 +126,7 @@ fn snapshot() -> Snapshot {
         budgets: vec![BudgetSnapshot { name: "producers", used: 400, limit: 800, rejections: 3 }],
         disk: Some(DiskSpace { total_size: 1 << 40, free_size: 1 << 30 }),
         groups: groups(),
+        archive: Some(Default::default()),
         mirrors: serde_json::from_str(
             r#"[{"name": "old", "problems": ["a conflict"],
                  "lag": {"records": 4, "bytes": 400, "ms": 1500, "bytes_per_second": 90},

@@ -23,7 +23,6 @@ use crate::random::{random_id, random_topic_id};
 use crate::security::Security;
 
 /// A broker that holds its directory and its sockets, and answers other brokers and supervisors.
-#[derive(Debug)]
 pub(super) struct Entry {
     pub(super) config: Arc<Config>,
     pub(super) metrics: Arc<Metrics>,
@@ -33,6 +32,7 @@ pub(super) struct Entry {
     pub(super) peers: Peers,
     pub(super) own: Own,
     pub(super) claimed: ClaimedDir,
+    pub(super) store: Option<Box<dyn synod_archive::Store>>,
 }
 
 impl Entry {
@@ -57,6 +57,12 @@ impl Entry {
         }
         let metrics = Arc::new(Metrics::new());
         let security = Security::load(&config).map_err(ServeError::Security)?;
+        let store = config
+            .object_store
+            .url
+            .as_ref()
+            .map(|_| synod_object_store::open(&config.object_store));
+        let store = store.transpose().map_err(ServeError::Security)?;
         spawn(security.watcher.run(metrics.clone()));
         let health = Health::new();
         let directory = DirectoryId(random_id()?);
@@ -92,12 +98,14 @@ impl Entry {
             address: peer.advertised(listeners.peer_address),
         };
         let peers = meet_peers(own.clone(), &claimed, &listeners, &metrics)?;
-        Ok(Entry { config, metrics, health, listeners, http, peers, own, claimed })
+        Ok(Entry { config, metrics, health, listeners, http, peers, own, claimed, store })
     }
 
-    /// Whether this broker needs others to become ready.
+    /// Whether this broker needs others, or a restore, to become ready.
     pub(super) fn waits(&self) -> bool {
-        self.config.joins() || self.peers.membership().members.len() > 1
+        self.config.joins()
+            || self.config.backup.restore.is_some()
+            || self.peers.membership().members.len() > 1
     }
 
     /// Makes this broker durably a part of its cluster: waits for all founders if that is still to

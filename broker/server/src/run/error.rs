@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use synod_log::data_dir::DataDirError;
 use synod_log::journal::JournalOpenError;
 use synod_log::wal::WalError;
+use synod_node::metadata::AdminError;
 
 use crate::limits::START_TIMEOUT;
-use synod_node::metadata::AdminError;
 
 /// Why a broker did not start, or did not stop in order.
 #[derive(Debug, thiserror::Error)]
@@ -67,6 +67,9 @@ pub enum ServeError {
     /// The other brokers and this one do not fit together.
     #[error("this broker cannot participate in the cluster: {0}")]
     Cluster(String),
+    /// The backup does not exist or is corrupt, or the cluster is not new.
+    #[error("cannot restore the backup: {0}")]
+    Restore(String),
     /// The system refused a thread.
     #[error("cannot start a thread: {0}; see ulimit -u and TasksMax")]
     Thread(#[source] std::io::Error),

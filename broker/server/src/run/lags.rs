@@ -208,7 +208,7 @@ fn answers(broker: &Broker, asked: &[LagAsked]) -> Vec<LagTold> {
         let topic = TopicId::from_bytes(asked.topic);
         let view = broker.directory().partition(topic, asked.partition)?;
         view.leading_round()?;
-        let (log_start, high_watermark) = (view.log().start(), view.high_watermark());
+        let (log_start, high_watermark) = (view.start(), view.high_watermark());
         let is_behind = asked.offset.max(log_start) < high_watermark;
         let time_ms = is_behind.then(|| first_time_ms(&view, asked.offset)).flatten();
         Some(LagTold { asked: *asked, log_start, high_watermark, time_ms })

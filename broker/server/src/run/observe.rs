@@ -5,6 +5,10 @@ use std::fmt;
 use std::sync::Arc;
 
 use synod_mirror::describe;
+use synod_node::failure_detection::status::BrokerStatus;
+use synod_node::metadata::record::Listener;
+use synod_node::metadata::{BrokerId, MetadataImage, PartitionImage, TopicImage};
+use synod_node::partition::ReplicaFault;
 use synod_wire::health::MajorityLost;
 
 use super::lags::Lags;
@@ -13,10 +17,6 @@ use crate::broker::Broker;
 use crate::metrics::{
     BrokerSnapshot, BudgetSnapshot, DiskSpace, LogSnapshot, PartitionSnapshot, Snapshot, Source,
 };
-use synod_node::failure_detection::status::BrokerStatus;
-use synod_node::metadata::record::Listener;
-use synod_node::metadata::{BrokerId, MetadataImage, PartitionImage, TopicImage};
-use synod_node::partition::ReplicaFault;
 
 /// Reads the broker's shared views; never waits for a shard.
 pub(super) struct Observer {
@@ -61,7 +61,7 @@ impl Observer {
             leader_epoch: partition.round,
             schedule: ready.and_then(|view| view.schedule().as_ref()?.status.clone()),
             log: view.map(|view| LogSnapshot {
-                start_offset: view.log().start(),
+                start_offset: view.start(),
                 end_offset: view.log_end(),
                 high_watermark: view.high_watermark(),
                 size: view.log().size(),
@@ -115,6 +115,7 @@ impl Source for Observer {
             })
         };
         let mirrored = self.broker.mirrors().status().clone();
+        let (config, stats) = (self.broker.config(), *self.broker.archive().stats());
         let BrokerStatus { total_size, free_size, is_full, .. } = *self.broker.watchdog().status();
         Snapshot {
             disk_stalled: condition.stall.is_some(),
@@ -131,6 +132,11 @@ impl Source for Observer {
             size_limit: Some(self.broker.config().memory.metrics.bytes()),
             groups: observe_groups::groups(&self.broker, &image, &self.lags),
             mirrors: image.mirrors().iter().map(|it| describe(&image, it, &mirrored)).collect(),
+            archive: config
+                .object_store
+                .url
+                .as_ref()
+                .map(|_| (stats, synod_archive::status(&image, config))),
             memory_limit: self.broker.budget().total() as u64,
             partitions: image
                 .topics()

@@ -121,7 +121,7 @@ impl Look<'_> {
         let (lag, time_ms) =
             match self.broker.directory().partition(TopicId::of(key), key.partition) {
                 Some(view) => {
-                    let lag = behind(view.log().start()..view.high_watermark());
+                    let lag = behind(view.start()..view.high_watermark());
                     let looks = lag > 0 && self.lags_left > 0;
                     self.lags_left -= usize::from(looks);
                     (lag, looks.then(|| first_time_ms(&view, next)).flatten())
@@ -141,6 +141,7 @@ impl Look<'_> {
 /// If there is no other, the timestamp is [`CAUGHT_UP_MS`]. `None`: unknown.
 pub(super) fn first_time_ms(view: &PartitionView, offset: u64) -> Option<i64> {
     let (log, end) = (view.log(), view.high_watermark());
+    // For a tiered record, the first local one gives a lower bound of the lag.
     let mut from = offset.max(log.start());
     for _ in 0..SKIPPED_BATCHES {
         if from >= end {

@@ -197,7 +197,7 @@ static ROWS: &[(&str, Rule)] = &[
     ),
     (
         "remote.log.storage.system.enable confluent.tier.feature confluent.tier.enable",
-        IgnoredUnless("false", "Synod has no tiered storage, and keeps all segments on its disk"),
+        IgnoredUnless("false", "set object_store.url to enable tiered storage"),
     ),
     (
         "group.coordinator.rebalance.protocols",
@@ -300,7 +300,7 @@ static ROWS: &[(&str, Rule)] = &[
     (
         "remote.* rsm.config.* rlmm.config.* follower.fetch.last.tiered.offset.enable \
          log.remote.* confluent.tier.*",
-        NotNeeded("Synod has no tiered storage"),
+        NotNeeded("tiered storage is built in, and uses the settings under object_store"),
     ),
     (
         "metric.reporters metrics.num.samples metrics.recording.level metrics.sample.window.ms \

@@ -3,6 +3,7 @@
 pub(super) mod activity;
 pub(super) mod alter_partition_reassignments;
 pub(super) mod alter_replica_log_dirs;
+mod backups;
 pub(super) mod describe_cluster;
 pub(super) mod describe_log_dirs;
 pub(super) mod describe_quorum;

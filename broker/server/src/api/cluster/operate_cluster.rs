@@ -15,7 +15,7 @@ use synod_wire::messages::update_features::{
 use synod_wire::{ApiKey, ErrorCode, RequestHeader, Str, Uuid};
 use tokio::time::{Instant, sleep};
 
-use super::{activity, list_connections, mirror_source, mirrors};
+use super::{activity, backups, list_connections, mirror_source, mirrors};
 use crate::api::api_versions::finalized;
 use crate::api::error_codes::of_admin_error;
 use crate::api::security::access_keys;
@@ -62,6 +62,11 @@ pub(crate) async fn handle(
             && let Ok(command) = serde_json::from_str(&request.operation)
         {
             return Box::pin(access_keys::handle(context, &looking, command)).await;
+        }
+        if !request.dry_run
+            && let Ok(command) = serde_json::from_str(&request.operation)
+        {
+            return Box::pin(backups::handle(context, &looking, command)).await;
         }
         check_cluster(if request.dry_run { &looking } else { context })?;
         let operation = serde_json::from_str(&request.operation)

@@ -88,7 +88,7 @@ async fn begin<'a>(
         HIGH_WATERMARK => None,
         offset => Some(u64::try_from(offset).map_err(|_| ErrorCode::OFFSET_OUT_OF_RANGE)?),
     };
-    let (old_start, end) = (view.log().start(), before.unwrap_or(view.high_watermark()));
+    let (old_start, end) = (view.start(), before.unwrap_or(view.high_watermark()));
     let detail = format!("partition {}, offsets {old_start}..{end}", partition.partition_index);
     let logged = requester.begin("record deletion", topic).of(detail);
     let (reply, new_start) = answer();

@@ -1,10 +1,11 @@
 //! ListOffsets (2): finds offsets by time, and the ends of logs.
 
 use std::collections::HashMap;
+use std::task::Poll;
+use std::time::Duration;
 
 use bytes::Bytes;
-use synod_log::LogView;
-use synod_node::partition::PartitionView;
+use synod_node::partition::{LogReader, PartitionView, Seek};
 use synod_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopicResponse,
@@ -25,8 +26,8 @@ const EARLIEST: i64 = -2;
 /// Timestamp that asks for the record with the greatest timestamp (KIP-734).
 const MAX_TIMESTAMP: i64 = -3;
 
-/// Timestamps that ask about tiered storage, which there is none of: the earliest offset on this
-/// broker's disk, the latest one elsewhere, and the earliest that is to go there.
+/// Timestamps that request the first offset on the disk, the last one in the object store, and the
+/// first one that is still to be uploaded.
 const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
@@ -39,6 +40,10 @@ const EARLIEST_PENDING_UPLOAD_FROM: i16 = 11;
 
 /// Largest decompressed size of a batch that is searched, in bytes.
 const DECOMPRESSED_SIZE: usize = 256 << 20;
+
+/// How long a search waits for the object store, and how often it checks.
+const REMOTE_TIMEOUT: Duration = Duration::from_secs(25);
+const REMOTE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A record's offset and timestamp.
 type Found = Option<(i64, i64)>;
@@ -99,15 +104,19 @@ async fn answer(
     let (view, round) =
         lookup.led(topic?, asked.partition_index, asked.current_leader_epoch).await?;
     let end = if is_isolated? { view.last_stable_offset() } else { view.high_watermark() };
+    let (log, tiered_end) = (view.reader(), view.tiered_end());
+    let tiered_end = (tiered_end > log.start()).then(|| wire_offset(tiered_end));
     let found = match asked.timestamp {
         LATEST => Some((wire_offset(end), -1)),
-        EARLIEST => Some((wire_offset(view.log().start()), -1)),
+        EARLIEST => Some((wire_offset(log.start()), -1)),
         MAX_TIMESTAMP if version >= MAX_TIMESTAMP_FROM => search(&view, end, None).await?,
         EARLIEST_LOCAL if version >= EARLIEST_LOCAL_FROM => {
-            Some((wire_offset(view.log().start()), -1))
+            Some((wire_offset(log.local_start()), -1))
         }
-        LATEST_TIERED if version >= LATEST_TIERED_FROM => None,
-        EARLIEST_PENDING_UPLOAD if version >= EARLIEST_PENDING_UPLOAD_FROM => None,
+        LATEST_TIERED if version >= LATEST_TIERED_FROM => tiered_end.map(|it| (it - 1, -1)),
+        EARLIEST_PENDING_UPLOAD if version >= EARLIEST_PENDING_UPLOAD_FROM => {
+            tiered_end.map(|it| (it, -1))
+        }
         timestamp if timestamp >= 0 => search(&view, end, Some(timestamp)).await?,
         _ => return Err(ErrorCode::UNSUPPORTED_VERSION),
     };
@@ -116,6 +125,7 @@ async fn answer(
         None => None,
         // The end belongs to no record yet: the next one will be this leader's.
         Some(_) if asked.timestamp == LATEST => i32::try_from(round).ok(),
+        Some(_) if log.is_remote(offset.cast_unsigned()) => None,
         Some(_) => epoch_of(&view, offset).or(i32::try_from(round).ok()),
     };
     Ok(ListOffsetsPartitionResponse {
@@ -140,15 +150,46 @@ async fn search(
     end: u64,
     timestamp: Option<i64>,
 ) -> Result<Found, ErrorCode> {
-    let log = view.log().clone();
-    let searched = tokio::task::spawn_blocking(move || find(&log, end, timestamp));
-    searched.await.unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR))
+    loop {
+        let log = view.reader();
+        let local_start = log.local_start();
+        let remote = tokio::time::timeout(REMOTE_TIMEOUT, search_remote(&log, timestamp)).await;
+        let remote = remote.unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT))?;
+        let is_remote = remote.is_some();
+        let searched =
+            tokio::task::spawn_blocking(move || find(&log, remote, end, timestamp)).await;
+        // Otherwise records have moved to the object store between the two searches.
+        if is_remote || !view.reader().is_remote(local_start) {
+            return searched.unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR));
+        }
+    }
 }
 
-fn find(log: &LogView, end: u64, timestamp: Option<i64>) -> Result<Found, ErrorCode> {
+/// As in Kafka, the search for the greatest timestamp covers only the disk.
+async fn search_remote(
+    log: &LogReader,
+    timestamp: Option<i64>,
+) -> Result<Option<Bytes>, ErrorCode> {
+    let Some(seek) = timestamp.map(Seek::timestamp) else { return Ok(None) };
+    loop {
+        match log.poll_remote(seek) {
+            Poll::Ready(Ok(found)) => return Ok(found.and_then(|mut it| it.slice.batches.pop())),
+            Poll::Ready(Err(_)) => return Err(ErrorCode::KAFKA_STORAGE_ERROR),
+            Poll::Pending => tokio::time::sleep(REMOTE_POLL_INTERVAL).await,
+        }
+    }
+}
+
+fn find(
+    log: &LogReader,
+    remote: Option<Bytes>,
+    end: u64,
+    timestamp: Option<i64>,
+) -> Result<Found, ErrorCode> {
     let batch = match timestamp {
-        Some(timestamp) => log.batch_for_timestamp(timestamp, end),
-        None => log.batch_of_max_timestamp(end),
+        _ if remote.is_some() => Ok(remote),
+        Some(timestamp) => log.local().batch_for_timestamp(timestamp, end),
+        None => log.local().batch_of_max_timestamp(end),
     };
     match batch.map_err(|error| of_log_error(&error))? {
         None => Ok(None),

@@ -42,7 +42,7 @@ async fn answer(
             return None;
         }
         let log_end = view.log_end();
-        let found = view.log().epoch_end_offset(asked.leader_epoch, log_end);
+        let found = view.reader().epoch_end_offset(asked.leader_epoch, log_end);
         // A leader that appended nothing, this one or one before, ended where the log does.
         let is_past = u32::try_from(asked.leader_epoch).is_ok_and(|epoch| epoch <= round);
         found.or(is_past.then_some((asked.leader_epoch, log_end)))

@@ -194,7 +194,7 @@ async fn prepare(
                         .entry(view.shard())
                         .or_insert_with(|| Dispatch::for_batches(count));
                     dispatch.items.push(item);
-                    let log_start_offset = wire_offset(view.log().start());
+                    let log_start_offset = wire_offset(view.start());
                     dispatch.places.push(Place {
                         topic: topic_place,
                         partition: place,
@@ -240,7 +240,7 @@ async fn check(
     let checked = look_at(partition, &config, topic, call.header.api_version).await;
     let (batch, log_append_time) = checked.map_err(|refusal| {
         let tells = refusal.tells_start;
-        (refusal, if tells { wire_offset(view.log().start()) } else { -1 })
+        (refusal, if tells { wire_offset(view.start()) } else { -1 })
     })?;
     if batch.header().producer_id().is_some_and(is_scheduler) {
         let message = Some("the producer id is reserved for scheduled delivery".to_owned());

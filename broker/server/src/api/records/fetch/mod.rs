@@ -2,14 +2,15 @@
 
 mod batches;
 mod followers;
+mod tiers;
 
 use std::collections::HashMap;
 use std::iter::zip;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use synod_log::LogError;
 use synod_log::batch::HEADER_SIZE;
-use synod_log::{LogError, LogView, Slice};
 use synod_node::metadata::named;
 use synod_node::partition::{PartitionView, Registration};
 use synod_node::security::QuotaKey;
@@ -20,6 +21,7 @@ use synod_wire::messages::fetch::{
 use synod_wire::security::ResourceType::Topic;
 use synod_wire::{ErrorCode, Records, RequestHeader, Str, Uuid};
 
+use self::tiers::ResponseBudget;
 use super::current_leaders::CurrentLeaders;
 use super::lookup::Lookup;
 use super::produce::wire_offset;
@@ -29,7 +31,6 @@ use crate::api::topics::internal_topics::check_open;
 use crate::context::Context;
 use crate::fetch_sessions::{Checked, Claim, SessionError, Told, TopicKey, Turn, Wanted};
 use crate::handles::partition_changes::News;
-use crate::limits::COLD_READ_AHEAD;
 
 /// First version whose clients know `KAFKA_STORAGE_ERROR`.
 const STORAGE_ERROR_VERSION: i16 = 6;
@@ -180,14 +181,6 @@ struct Limits<'a> {
     rack: Option<&'a str>,
 }
 
-/// The remaining size limit of a response. If `first` is set, one batch may exceed every limit, so
-/// that the client always makes progress.
-#[derive(Clone, Copy, Debug)]
-struct ResponseBudget {
-    size: usize,
-    first: bool,
-}
-
 impl Limits<'_> {
     fn new<'a>(context: &Context, request: &'a FetchRequest, version: i16) -> Limits<'a> {
         let allowance = context.allowance(QuotaKey::ConsumerByteRate);
@@ -253,7 +246,11 @@ async fn look(context: &Context, turn: &mut Turn, limits: &Limits<'_>) -> Look {
         Look { partitions, size: 0, urgent: false, unknown_count: 0, leaders: Vec::new() };
     for (wanted, checked) in zip(&turn.wanted, &mut turn.checked) {
         let size = limits.response_size.saturating_sub(found.size);
-        let budget = ResponseBudget { size, first: found.size == 0 && !limits.is_over_quota };
+        let budget = ResponseBudget {
+            size,
+            used: found.size,
+            first: found.size == 0 && !limits.is_over_quota,
+        };
         let answer = answer(context, &lookup, wanted, checked, limits, budget).await;
         let mut answer = answer.unwrap_or_else(|code| refused(wanted.partition, limits.code(code)));
         match answer.error_code {
@@ -329,7 +326,7 @@ async fn answer(
         }
         return Ok(answer);
     };
-    let mut answer = read(&view, wanted, limits, ResponseBudget { size: 0, first: false }).await?;
+    let mut answer = read(&view, wanted, limits, ResponseBudget::default()).await?;
     if !is_directed(&answer) {
         answer.preferred_read_replica = preferred.as_wire();
     }
@@ -344,7 +341,7 @@ fn without_records(view: &PartitionView, wanted: &Wanted, isolated: bool) -> (Pa
         partition_index: wanted.partition,
         high_watermark: wire_offset(high_watermark),
         last_stable_offset: wire_offset(last_stable_offset),
-        log_start_offset: wire_offset(view.log().start()),
+        log_start_offset: wire_offset(view.start()),
         aborted_transactions: isolated.then(Vec::new),
         ..Default::default()
     };
@@ -356,9 +353,8 @@ async fn read(
     view: &PartitionView,
     wanted: &Wanted,
     limits: &Limits<'_>,
-    ResponseBudget { size: left, first }: ResponseBudget,
+    budget: ResponseBudget,
 ) -> Result<PartitionData, ErrorCode> {
-    let log = view.log();
     let (mut answer, end) = without_records(view, wanted, limits.isolated?);
     let log_end = view.log_end();
     if limits.version >= DIVERGENCE_VERSION
@@ -368,21 +364,28 @@ async fn read(
         return Ok(answer);
     }
     let from = u64::try_from(wanted.fetch_offset).map_err(|_| ErrorCode::OFFSET_OUT_OF_RANGE)?;
-    if from < log.start() || from > log_end {
+    if from < view.start() || from > log_end.max(view.tiered_end()) {
         return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
-    let size = usize::try_from(wanted.max_size).unwrap_or(0).min(left);
+    let size = usize::try_from(wanted.max_size).unwrap_or(0).min(budget.size);
     // Undecided or uncommitted offsets are in range, but cannot be read yet.
-    if from >= end || (size == 0 && !first) {
+    if from >= end || (size == 0 && !budget.first) {
         return Ok(answer);
     }
-    match read_records(log, from, size, first, end).await {
-        Ok(slice) => {
+    match tiers::read(
+        &view.reader(),
+        (from, end),
+        ResponseBudget { size, ..budget },
+        limits.isolated?,
+    )
+    .await
+    {
+        Ok(None) => Ok(answer),
+        Ok(Some((slice, found))) => {
             view.metrics().fetch_requests.add(1);
             view.metrics().sent_size.add(slice.size() as u64);
             view.metrics().sent_records.add(slice.next_offset.saturating_sub(from));
             if let Some(aborted) = &mut answer.aborted_transactions {
-                let found = log.aborted_transactions(slice.first_offset, slice.next_offset);
                 let found = batches::aborted_in(&slice.batches, &found);
                 aborted.extend(found.into_iter().map(|it| AbortedTransaction {
                     producer_id: it.producer_id,
@@ -405,55 +408,12 @@ async fn read(
     }
 }
 
-/// Skips leading empty batches, so that they count neither against `size` nor as the one batch that
-/// may exceed it.
-async fn read_records(
-    log: &LogView,
-    mut from: u64,
-    size: usize,
-    first: bool,
-    end: u64,
-) -> Result<Slice, LogError> {
-    loop {
-        let mut slice = match log.is_resident(from, size) {
-            true => log.read(from, size, first, end)?,
-            false => read_cold(log, from, size, first, end).await?,
-        };
-        slice.batches = batches::without_empty(&slice.batches, end);
-        if !slice.is_empty() || slice.next_offset == from {
-            return Ok(slice);
-        }
-        from = slice.next_offset;
-        tokio::task::coop::consume_budget().await;
-    }
-}
-
-/// Reads records that are not in the page cache, on a blocking thread.
-async fn read_cold(
-    log: &LogView,
-    from: u64,
-    size: usize,
-    first: bool,
-    end: u64,
-) -> Result<Slice, LogError> {
-    let cold = log.clone();
-    let read = move || {
-        // A consumer of old records will request the following ones next, so prefetch them.
-        cold.prefetch(from, size + COLD_READ_AHEAD);
-        cold.load(from, size);
-        cold.read(from, size, first, end)
-    };
-    // If the task fails, either the broker is stopping or repeating the read here exposes the
-    // cause.
-    tokio::task::spawn_blocking(read).await.unwrap_or_else(|_| log.read(from, size, first, end))
-}
-
 /// The point where the client's log diverges from this one, if it sent `last_fetched_epoch`.
 fn diverging_epoch(view: &PartitionView, wanted: &Wanted, end: u64) -> Option<EpochEndOffset> {
     if wanted.last_fetched_epoch < 0 {
         return None;
     }
-    let (epoch, epoch_end) = view.log().epoch_end_offset(wanted.last_fetched_epoch, end)?;
+    let (epoch, epoch_end) = view.reader().epoch_end_offset(wanted.last_fetched_epoch, end)?;
     let end_offset = wire_offset(epoch_end);
     let diverges = epoch < wanted.last_fetched_epoch || end_offset < wanted.fetch_offset;
     diverges.then_some(EpochEndOffset { epoch, end_offset })

@@ -1,0 +1,86 @@
+//! Reads a partition's batches from the page cache, the disk or the object store.
+
+use std::task::Poll;
+
+use synod_log::{AbortedTransaction, LogError, LogView, Slice};
+use synod_node::partition::{LogReader, RemoteSlice, Seek};
+
+use super::batches;
+use crate::limits::COLD_READ_AHEAD;
+
+/// Batches from the object store are copies, so a response that has this many bytes gets no more.
+const REMOTE_RESPONSE_SIZE: usize = 8 << 20;
+
+/// The remaining size limit of a response. If `first` is set, one batch may exceed every limit, so
+/// that the client always makes progress.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct ResponseBudget {
+    pub(super) size: usize,
+    pub(super) first: bool,
+    pub(super) used: usize,
+}
+
+/// Returns batches, with their aborted transactions from the same tier if `is_isolated`.
+///
+/// `None` means that the fetch must wait for a download. That includes a failing store, because all
+/// clients handle an empty response. Leading empty batches are skipped, so that they count neither
+/// against the size nor as the one batch that may exceed it.
+pub(super) async fn read(
+    log: &LogReader,
+    (mut from, end): (u64, u64),
+    ResponseBudget { size, first, used }: ResponseBudget,
+    is_isolated: bool,
+) -> Result<Option<(Slice, Vec<AbortedTransaction>)>, LogError> {
+    loop {
+        let (mut slice, aborted) = if log.is_remote(from) {
+            match (used < REMOTE_RESPONSE_SIZE).then(|| log.poll_remote(Seek::offset(from, size))) {
+                Some(Poll::Ready(Ok(Some(RemoteSlice { slice, aborted }))))
+                    if first || slice.size() <= size =>
+                {
+                    (slice, aborted.into_iter().map(|it| it.0).collect())
+                }
+                _ => return Ok(None),
+            }
+        } else {
+            let local = log.local();
+            let slice = match local.is_resident(from, size) {
+                true => local.read(from, size, first, end),
+                false => read_cold(local, from, size, first, end).await,
+            };
+            let isolated = slice.as_ref().ok().filter(|_| is_isolated);
+            let aborted =
+                isolated.map(|it| local.aborted_transactions(it.first_offset, it.next_offset));
+            // Local retention has dropped the batches meanwhile, and their aborted transactions.
+            if log.is_remote(from) {
+                continue;
+            }
+            (slice?, aborted.unwrap_or_default())
+        };
+        slice.batches = batches::without_empty(&slice.batches, end);
+        if !slice.is_empty() || slice.next_offset == from {
+            return Ok(Some((slice, aborted)));
+        }
+        from = slice.next_offset;
+        tokio::task::coop::consume_budget().await;
+    }
+}
+
+/// Reads records that are not in the page cache, on a blocking thread.
+async fn read_cold(
+    log: &LogView,
+    from: u64,
+    size: usize,
+    first: bool,
+    end: u64,
+) -> Result<Slice, LogError> {
+    let cold = log.clone();
+    let read = move || {
+        // A consumer of old records will request the following ones next, so prefetch them.
+        cold.prefetch(from, size + COLD_READ_AHEAD);
+        cold.load(from, size);
+        cold.read(from, size, first, end)
+    };
+    // If the task fails, either the broker is stopping or repeating the read here exposes the
+    // cause.
+    tokio::task::spawn_blocking(read).await.unwrap_or_else(|_| log.read(from, size, first, end))
+}
