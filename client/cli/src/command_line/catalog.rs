@@ -6,6 +6,7 @@ use futures_util::future::{FutureExt, LocalBoxFuture};
 
 use super::error::{CommandError, ErrorKind};
 use crate::commands::acl::{self, AclCommand};
+use crate::commands::backup::{self, BackupCommand};
 use crate::commands::cluster::{self, ClusterCommand};
 use crate::commands::group::args::GroupCommand;
 use crate::commands::kv::{self, KvCommand, LeaseCommand};
@@ -36,14 +37,15 @@ const COMMANDS: [(Effect, &str); 3] = [
         "acl list,cluster brokers,cluster config get,cluster connections,cluster health,\
          cluster info,cluster paxos,cluster reassignments,group describe,group list,kv get,\
          kv locks,lease describe,lease list,queue describe,queue list,quota list,topic describe,\
-         topic list,transaction describe,transaction list,user list,mirror status",
+         topic list,transaction describe,transaction list,user list,mirror status,backup list,\
+         backup status",
     ),
     (
         Effect::Change,
         "acl allow,cluster config set,cluster config unset,cluster undrain,group config,kv put,\
          kv quota,queue alter,queue create,quota set,topic alter,topic create,topic reassign,\
          user create,mirror alter,mirror check,mirror create,mirror pause,mirror resume,\
-         topic undelete,queue retry",
+         topic undelete,queue retry,backup create,backup restore",
     ),
     (
         Effect::Destructive,
@@ -51,7 +53,7 @@ const COMMANDS: [(Effect, &str); 3] = [
          cluster rebalance,group delete,group offset-delete,group reset,kv delete,lease revoke,\
          queue delete,queue redrive,queue reset,quota delete,topic add-partitions,topic delete,\
          topic trim,transaction abort,user delete,mirror delete,mirror failover,mirror promote,\
-         topic purge,queue purge,queue discard",
+         topic purge,queue purge,queue discard,backup cancel,backup delete",
     ),
 ];
 
@@ -63,6 +65,8 @@ pub(super) fn effect(name: &str) -> Option<Effect> {
 enum Family {
     #[command(subcommand)]
     Acl(AclCommand),
+    #[command(subcommand)]
+    Backup(BackupCommand),
     #[command(subcommand)]
     Cluster(ClusterCommand),
     #[command(subcommand)]
@@ -91,6 +95,7 @@ impl Family {
     fn run(self) -> Run {
         match self {
             Self::Acl(command) => acl::run(command).boxed_local(),
+            Self::Backup(command) => backup::run(command).boxed_local(),
             Self::Cluster(command) => cluster::run(command).boxed_local(),
             Self::Group(command) => group::run(command).boxed_local(),
             Self::Kv(command) => kv::run_keys(command).boxed_local(),

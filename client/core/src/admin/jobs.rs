@@ -3,6 +3,7 @@
 use futures_util::future::BoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use synod_wire::backup::BackupCommand;
 use synod_wire::jobs::{AccessKey, CLUSTER_VERSION, KeyCommand};
 use synod_wire::messages::api_versions::ApiVersionsRequest;
 use synod_wire::messages::operate_cluster::{OperateClusterRequest, VERSION_FEATURE};
@@ -47,6 +48,13 @@ impl Admin {
             let response =
                 self.ask(&request, |it| answered(context, it.error_code, &it.error_message));
             Ok(String::from_utf8_lossy(&response.await?.outlook).into())
+        })
+    }
+
+    /// Returns the JSON of the response.
+    pub fn backup_command(&self, command: BackupCommand) -> BoxFuture<'_, Result<String, Error>> {
+        Box::pin(async move {
+            Ok(self.command::<serde_json::Value>("backup", &command).await?.to_string())
         })
     }
 

@@ -3,13 +3,18 @@
 pub(crate) mod args;
 mod finding;
 mod metrics;
+mod object_store;
 mod ports;
 mod probe;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use args::{DoctorArgs, USUAL_HTTP_PORT, http_of, http_port};
+use finding::{Finding, Status};
 use futures_util::future::join_all;
+pub(crate) use metrics::scrape;
+use probe::{Examined, Reached};
 use serde::Serialize;
 use synod_client_core::admin::{Admin, ClusterDescription};
 use synod_client_core::cluster::{Broker, Topic};
@@ -18,10 +23,6 @@ use synod_client_core::{ClientConfig, Error};
 use crate::access::http::Http;
 use crate::inspection::survey::{MOST_NAMED, Problem, Survey};
 use crate::terminal::output::{Failure, print_table};
-use args::{DoctorArgs, USUAL_HTTP_PORT, http_of, http_port};
-use finding::{Finding, Status};
-pub(crate) use metrics::scrape;
-use probe::{Examined, Reached};
 
 #[derive(Serialize)]
 struct Diagnosis {
@@ -117,6 +118,9 @@ async fn examine(
     findings.push(versions(&there, &examined));
     findings.extend(singles(&survey.topics).filter(|_| registered.len().max(there.len()) > 1));
     findings.extend(pairs(&survey.topics));
+    if !has("majority") {
+        findings.extend(object_store::examine(admin).await);
+    }
     if !["majority", "partitions", "replicas", "damage"].into_iter().any(has) {
         let count: usize = survey.topics.iter().map(|topic| topic.partitions.len()).sum();
         findings.push(cluster_finding(
@@ -246,8 +250,9 @@ fn print_diagnosis(diagnosis: &Diagnosis) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use synod_client_core::Versions;
+
+    use super::*;
 
     fn cluster(ports: &[i32]) -> ClusterDescription {
         let broker = |(id, &port): (usize, &i32)| Broker {
