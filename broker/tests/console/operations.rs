@@ -259,3 +259,27 @@ fn a_mirror_is_created_and_promoted_in_the_console() {
     eventually(|| page().shows("Source written"));
     assert_eq!(browser.0.get("/console/mirror?name=none").status, 404);
 }
+
+#[test]
+fn backups_are_created_restored_and_deleted_in_the_console() {
+    Browser(Http::new(Broker::start().http())).open("backups").has(&["No object store"]);
+    let store = tempfile::tempdir().expect("a directory");
+    let url = format!("--set=object_store.url=file://{}", store.path().display());
+    let broker = Broker::start_with(&[&url]);
+    let browser = Browser(Http::new(broker.http()));
+    feed(&broker, &["produce", "orders"], b"a\n");
+    let page = browser.open("backups");
+    assert_eq!(browser.post(&page, "backup-create", &[("name", HOSTILE)]).status, 400);
+    browser.submit(&page, "backup-create", &[("name", "first")]);
+    eventually(|| browser.open("backups").shows("The backup first is complete"));
+    browser.submit(
+        &page,
+        "backup-restore",
+        &[("name", "first"), ("topic", "orders"), ("as", "copy")],
+    );
+    eventually(|| browser.open("backups").shows("from backup first is complete"));
+    assert_eq!(printed(&broker, &["consume", "copy", "--exit"]), "a\n");
+    browser
+        .confirm(&browser.open("backups"), "backup-delete", &[], "synod backup delete")
+        .has(&["No backups"]);
+}

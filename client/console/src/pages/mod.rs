@@ -2,6 +2,7 @@
 
 pub(crate) mod acls;
 pub(crate) mod api;
+pub(crate) mod backups;
 pub(crate) mod brokers;
 pub(crate) mod connections;
 pub(crate) mod dead_letters;

@@ -37,6 +37,7 @@ const SECTIONS: [(&str, &[Entry]); 5] = [
             ("brokers", "Brokers", 'b', "M2 2h12v5H2zM2 9h12v5H2zM5 4.5h.1M5 11.5h.1"),
             ("reassignments", "Reassignments", 'r', "M2 5h11l-3-3M14 11H3l3 3"),
             ("mirrors", "Mirrors", 'm', "M8 2v12M5.5 4L2 8l3.5 4zM10.5 4L14 8l-3.5 4z"),
+            ("backups", "Backups", 'z', "M2 3h12v3H2zM3 6v7h10V6M6.5 9h3"),
             ("transactions", "Transactions", 'x', "M5 2H2v12h3M11 2h3v12h-3M5.5 8l2 2 3-4"),
             ("connections", "Connections", 'c', "M6 2v3M10 2v3M4 5h8v2a4 4 0 01-8 0zM8 11v3"),
         ],
