@@ -199,7 +199,7 @@ fn sweep(workload: Workload, scale: Scale, arguments: &Arguments) -> bool {
     let end = arguments.start + arguments.seeds;
     let events = AtomicU64::new(0);
     let (acked, moved) = (AtomicU64::new(0), AtomicU64::new(0));
-    let [jobs, due, promoted]: [Tally; 3] = Default::default();
+    let [jobs, due, promoted, backups, reads]: [Tally; 5] = Default::default();
     let failed: Mutex<Vec<(Run, Outcome)>> = Mutex::default();
     let failures = || failed.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     std::thread::scope(|scope| {
@@ -221,6 +221,8 @@ fn sweep(workload: Workload, scale: Scale, arguments: &Arguments) -> bool {
                     jobs.add(outcome.job_count);
                     due.add(outcome.due_count);
                     promoted.add(outcome.promoted_count);
+                    backups.add(outcome.backup_count);
+                    reads.add(outcome.remote_read_count);
                     if let Some(violation) = &outcome.violation {
                         println!("seed {seed} FAILED: {violation}\n  again: {run}");
                         failures().push((run, outcome));
@@ -240,6 +242,8 @@ fn sweep(workload: Workload, scale: Scale, arguments: &Arguments) -> bool {
     jobs.print("records were acquired by share groups");
     due.print("scheduled records were delivered");
     promoted.print("mirrored partitions were drained for a planned promotion");
+    backups.print("backups were made");
+    reads.print("reads were served from the object store");
     let failed = failed.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
     if !arguments.no_shrink {
         for (run, outcome) in &failed {

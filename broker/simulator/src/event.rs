@@ -82,6 +82,8 @@ pub(crate) enum Event {
     UseKv,
     /// A mirror's source, operator and clients act.
     Mirror,
+    /// A request reaches the object store.
+    Store(Box<crate::workloads::archive::store::Request>),
     Trim,
     Heal,
     /// Time for a step of the liveness phase.

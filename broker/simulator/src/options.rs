@@ -48,6 +48,8 @@ pub(crate) struct Options {
     pub(crate) groups: bool,
     /// Brokers take no spurious turns, and scrub an intact disk less often.
     pub(crate) is_lean: bool,
+    /// The cluster is restored from another run's backup, so only that run can check its logs.
+    pub(crate) is_restored: bool,
     /// Brokers lose their page cache at every tick.
     pub(crate) drops_page_cache: bool,
     /// A log of a replicated state that is larger than this may be written again.
@@ -117,6 +119,7 @@ impl Options {
             small_log_size: 1 << 20,
             groups: false,
             is_lean: false,
+            is_restored: false,
             drops_page_cache: false,
             passing_topics: false,
             trims: false,
@@ -203,6 +206,7 @@ impl Options {
             small_log_size: random.pick(&[200, 1_000, 5_000, 1 << 20]),
             groups: random.chance(60),
             is_lean: false,
+            is_restored: false,
         }
     }
 }

@@ -9,8 +9,7 @@ use crate::agenda::{Micros, SECOND};
 use crate::bugs::bug::{Bug, Plant};
 use crate::checks::violation::{Checked, Violation};
 use crate::faults::corruption::Target;
-use crate::faults::plan::FaultKind;
-use crate::faults::plan::{Planned, plan};
+use crate::faults::plan::{FaultKind, Planned, plan};
 use crate::invariants::s26_queues::Ledger;
 use crate::options::{Options, Scale};
 use crate::workloads::flags::Workload;
@@ -46,6 +45,9 @@ pub(crate) struct Outcome {
     /// Partitions whose promotion a supervisor has tried to complete.
     pub(crate) promoted_count: usize,
     pub(crate) undeleted_count: usize,
+    /// Backups that were checked, and reads from the object store.
+    pub(crate) backup_count: usize,
+    pub(crate) remote_read_count: usize,
     /// Replicas moved, and voters where there are brokers for that.
     pub(crate) has_moved: bool,
     /// The rarer kinds of corruption that took place.
@@ -70,8 +72,11 @@ impl Run {
         let mut workload = self.workload;
         workload.transacts |= workload.third_party;
         let mut drawn = Options { workload, ..Options::draw(self.seed, self.scale) };
-        drawn.is_lean =
-            workload.queues || workload.scheduled || workload.mirrors || workload.undeletes;
+        drawn.is_lean = workload.queues
+            || workload.scheduled
+            || workload.mirrors
+            || workload.undeletes
+            || workload.archives;
         // A full disk would purge the topics that the workloads need.
         drawn.faults.retain(|it| !workload.undeletes || *it != FaultKind::DiskFull);
         // That workload restores every deleted topic.
@@ -109,6 +114,8 @@ impl Run {
             let copies = world.invariants.mirrors.iter();
             outcome.promoted_count = copies.filter(|it| !it.source_ends.is_empty()).count();
             outcome.undeleted_count = world.invariants.state.undeleted_count;
+            outcome.backup_count = world.invariants.archive.backups.len();
+            outcome.remote_read_count = world.archive.read_count;
             outcome.has_moved = world.controller.has_moved(world.machines.len());
             outcome.struck.append(&mut world.invariants.corruption.struck);
             result

@@ -264,3 +264,16 @@ fn a_controller_that_ignores_who_reaches_whom_is_found() {
 fn an_hour_without_faults_sees_no_new_round() {
     assert_eq!(calm_hour(1, 3), Ok(()));
 }
+
+#[test]
+#[ignore = "slow: only computes"]
+fn tiered_topics_and_backups_survive_a_faulty_store_and_are_restored() {
+    let outcomes = Vec::from_iter((0..WORKLOAD_SEED_COUNT).map(|seed| {
+        let (transacts, queues) = (seed % 2 == 0, seed % 2 == 1);
+        holds(&Run::small(
+            seed,
+            Workload { archives: true, transacts, queues, compacts: queues, ..Workload::MOVING },
+        ))
+    }));
+    assert!(outcomes.iter().any(|it| it.backup_count > 1 && it.remote_read_count > 0));
+}

@@ -12,6 +12,10 @@ pub(crate) struct Trace {
 }
 
 impl Trace {
+    pub(crate) fn is_printed(&self) -> bool {
+        self.printed
+    }
+
     pub(crate) fn new(printed: bool) -> Trace {
         Trace { hash: 0xcbf2_9ce4_8422_2325, printed }
     }

@@ -32,6 +32,7 @@ use crate::options::Options;
 use crate::run::Run;
 use crate::trace::Trace;
 use crate::workloads::admin::Admin;
+use crate::workloads::archive::Archive;
 use crate::workloads::clients::{Clients, key_of};
 use crate::workloads::compaction::Compaction;
 use crate::workloads::groups::Groups;
@@ -71,6 +72,7 @@ pub(crate) struct World {
     pub(crate) queues: Queues,
     pub(crate) scheduled: Scheduled,
     pub(crate) mirror: Mirror,
+    pub(crate) archive: Archive,
     pub(crate) history: History,
     pub(crate) invariants: Invariants,
     pub(crate) faults: Vec<Planned>,
@@ -122,6 +124,7 @@ impl World {
             queues: Queues::new(seed),
             scheduled: Scheduled::new(seed),
             mirror: Mirror::new(seed, options.horizon),
+            archive: Archive::new(seed),
             options,
             setting,
             random,
@@ -152,7 +155,7 @@ impl World {
                 let voters = (0..self.options.replica_count).map(|i| node((first + i) % count));
                 self.controller.assign(key_of(index as u32), voters.collect());
             }
-        } else {
+        } else if !self.options.is_restored {
             self.agenda.add(50 * MS, Event::Administer);
         }
         for broker in 0..count {
@@ -216,7 +219,7 @@ impl World {
             Event::Wake { broker } => self.wake(broker)?,
             Event::Start { broker } => self.start(broker)?,
             Event::Form { broker, pid } => self.form(broker, pid)?,
-            Event::Administer => self.administer(),
+            Event::Administer => self.run_archive().map(|()| self.administer())?,
             Event::Tick { broker, pid } => self.tick(broker, pid)?,
             Event::Heartbeat { broker, pid } => self.heartbeat(broker, pid),
             Event::Control => self.control(),
@@ -237,6 +240,7 @@ impl World {
             Event::ReadKeys(reader) => self.read_keys(reader)?,
             Event::UseKv => self.use_kv()?,
             Event::Mirror => self.run_mirror()?,
+            Event::Store(request) => self.serve_store(*request)?,
             Event::Trim => self.trim(),
             Event::Heal => self.heal_once_moved(),
             Event::CheckLiveness => self.check_liveness()?,
@@ -402,7 +406,10 @@ impl World {
         for ask in flushed.requests {
             self.hear_resignation(broker, &ask);
         }
-        self.check_markers(broker, flushed.ended)?;
+        self.send_store_requests();
+        if !self.options.is_restored {
+            self.check_markers(broker, flushed.ended)?;
+        }
         for answered in flushed.answers {
             self.answer(answered)?;
         }
@@ -419,6 +426,9 @@ impl World {
         key: PartitionKey,
         message: &Message,
     ) -> Checked {
+        if self.options.is_restored {
+            return Ok(());
+        }
         let is_copy = self.machines[broker].put_aside.is_some() && self.are_acquainted(broker, to);
         let Some(process) = &self.machines[broker].process else { return Ok(()) };
         let journaled = process.journal.partition(key);

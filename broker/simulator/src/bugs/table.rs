@@ -90,6 +90,10 @@ table! {
         ClockJumpBelieved, OverdueRecordSkipped, ReplacedRecordKept, AbortedRecordScheduled,
         DeliveredBeforeStored, DeliveryRenumbered, DeliveredBeforeIndexed, PendingRecordExpired,
     ]
+    Seeds(Workload { archives: true, transacts: true, ..Workload::GOVERNED }) => Broker [
+        LateUploadAccepted, TrimmedBeforeUpload, UnstableRecordsTiered, PendingUploadDeleted,
+        BackupObjectDeleted, CutWithoutPause, RestoredTransactionsOpen,
+    ]
     Seeds(Workload { mirrors: true, ..Workload::GOVERNED }) => Broker [
         SourceEpochInBatch, SourceEpochInCommit, DivergenceUnchecked, CopiedAfterSeal,
         MirroredProducersKept, PromotedOnStaleEnd, AbortMarkersOmitted, CopiedOverLiveGroup,

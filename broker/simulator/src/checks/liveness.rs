@@ -2,14 +2,16 @@
 
 use bytes::Bytes;
 use synod_log::key::PartitionKey;
+use synod_node::controller::FIRST_ROUND;
 use synod_node::metadata::GROWTH_LEVEL;
+use synod_node::metadata_quorum::METADATA_KEY;
 use synod_paxos::NodeId;
 
 use crate::agenda::{MS, Micros, SECOND};
 use crate::checks::violation::{Checked, Violation, demand};
-use crate::cluster::process::machine_of;
-use crate::cluster::process::node;
+use crate::cluster::process::{machine_of, node};
 use crate::invariants::{s05_acked, s06_prefixes, s11_transactions, s16_definite, s23_compaction};
+use crate::workloads::archive::is_restored;
 use crate::workloads::clients::key_of;
 use crate::workloads::compaction::is_compacted;
 use crate::workloads::mirror::is_mirrored;
@@ -17,8 +19,6 @@ use crate::workloads::queues::is_of_queues;
 use crate::workloads::scheduled::is_of_schedules;
 use crate::workloads::transactions::is_transacted;
 use crate::world::{Event, World, is_ready};
-use synod_node::controller::FIRST_ROUND;
-use synod_node::metadata_quorum::METADATA_KEY;
 
 /// A leader and an acked probe have to be there after this long.
 const PROBE_LIMIT: Micros = 2 * SECOND;
@@ -124,7 +124,11 @@ impl World {
         let is_calm = are_done && have_written && self.third_party.are_done() && self.are_equal();
         let drained = match is_calm {
             true => {
-                let delivered = self.invariants.schedules.check_delivered();
+                let delivered = self
+                    .invariants
+                    .schedules
+                    .check_delivered()
+                    .and(self.check_archive_is_settled());
                 self.check_queues_are_drained().and(delivered).and(self.check_mirror_is_promoted())
             }
             false => Ok(()),
@@ -132,7 +136,7 @@ impl World {
         if is_calm && drained.is_ok() {
             self.trace.say(self.now, format_args!("all replicas are equal"));
             self.is_over = true;
-            return self.check_end();
+            return self.check_end().and_then(|()| self.check_restores());
         }
         let is_late = since > EQUAL_LIMIT && since > EQUAL_LIMIT + self.scrub_time();
         if is_late {
@@ -220,6 +224,14 @@ impl World {
         let view = partition.view().log();
         let mut bytes = Vec::new();
         let mut from = from;
+        if let Some(archived) =
+            partition.view().archived().filter(|_| partition.view().reader().is_remote(from))
+        {
+            bytes.extend(
+                self.invariants.archive.objects.read(archived.root.as_ref(), from..view.start())?,
+            );
+            from = view.start();
+        }
         while from < end {
             let slice = view.read(from, 1 << 20, true, end).map_err(|error| {
                 Violation::new(NAME_EQUAL, format!("{} of {key}: {error}", node(broker)))
@@ -236,6 +248,9 @@ impl World {
     /// What can only be known at the end.
     fn check_end(&self) -> Checked {
         for (key, voters) in self.replicated() {
+            if is_restored(key) {
+                continue;
+            }
             if is_compacted(key) {
                 self.check_compaction(key, &voters)?;
                 continue;
@@ -347,7 +362,7 @@ impl World {
 
     /// The round of each partition without those that a change of its replicas took.
     fn undisturbed_rounds(&self) -> impl Iterator<Item = (PartitionKey, u32)> + '_ {
-        let rounds = self.controller.rounds().into_iter();
+        let rounds = self.controller.rounds().into_iter().filter(|it| !is_restored(it.0));
         rounds.map(|(key, round)| (key, round - self.invariants.state.step_count(key)))
     }
 

@@ -4,21 +4,21 @@ use std::sync::Arc;
 
 use synod_log::LogError;
 use synod_log::key::PartitionKey;
+use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
+use synod_node::metadata_quorum::METADATA_KEY;
 use synod_paxos::Role;
 
 use crate::checks::snapshot::{Snapshot, Snapshots};
 use crate::checks::violation::{Checked, Violation};
-use crate::cluster::process::machine_of;
-use crate::cluster::process::{Begun, Process, node};
+use crate::cluster::process::{Begun, Process, machine_of, node};
 use crate::invariants::{Invariants, s04_decided_end, s06_prefixes, s21_bounds};
+use crate::workloads::archive::is_restored;
 use crate::workloads::compaction::is_compacted;
 use crate::workloads::groups::is_of_groups;
 use crate::workloads::mirror::is_mirrored;
 use crate::workloads::scheduled::{SOURCE_KEY, is_of_schedules, true_ms};
 use crate::workloads::transactions::is_of_transactions;
 use crate::world::World;
-use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
-use synod_node::metadata_quorum::METADATA_KEY;
 
 /// Bytes of decided batches that are looked at in one go.
 const LOOK_SIZE: usize = 1 << 20;
@@ -26,6 +26,10 @@ const LOOK_SIZE: usize = 1 << 20;
 impl World {
     /// Looks at a broker's replicas after its last turn.
     pub(crate) fn observe(&mut self, broker: usize, failed: bool) -> Checked {
+        if self.options.is_restored {
+            self.learn(broker);
+            return Ok(());
+        }
         self.observe_schedules(broker)?;
         if self.is_set_back(broker) {
             return Ok(());
@@ -73,7 +77,7 @@ impl World {
 
     /// Looks at the replicas that have begun, before anything else of them is noted.
     pub(crate) fn observe_all_begun(&mut self, broker: usize) -> Checked {
-        if self.is_set_back(broker) {
+        if self.is_set_back(broker) || self.options.is_restored {
             return Ok(());
         }
         let Some(process) = &mut self.machines[broker].process else { return Ok(()) };
@@ -167,10 +171,18 @@ impl World {
                 self.invariants.state.check_start(node(broker), start)?;
             }
         } else if !is_of_groups(key) && !is_of_transactions(key) && key != SOURCE_KEY {
-            self.invariants.deletion.check(node(broker), key, start)?;
+            let known = self.controller.image().partition(TopicId::of(key), key.partition);
+            let uploaded =
+                known.and_then(|it| it.archived.as_ref()).map_or(0, |it| it.tiered_end());
+            if start > uploaded.max(partition.view().tiered_end()) && !is_restored(key) {
+                self.invariants.deletion.check(node(broker), key, start)?;
+            }
+        }
+        if self.options.workload.archives {
+            self.invariants.archive.observe(key, snapshot.end, decided_end, self.now);
         }
         if let Some((round, shown)) = served {
-            self.invariants.deleted.check(node(broker), key, round, start)?;
+            self.invariants.deleted.check(node(broker), key, round, partition.view().start())?;
             self.invariants.stable_offset.observe(key, round, shown)?;
         }
         let seen = self.seen.get(&(broker, key)).copied().unwrap_or(0);
@@ -231,6 +243,8 @@ impl World {
             for bytes in slice.batches {
                 if key == METADATA_KEY {
                     self.invariants.metadata_decided(&bytes)?;
+                } else if self.options.workload.archives {
+                    self.invariants.archive.decided(key, &bytes);
                 }
                 if is_of_schedules(key) {
                     let (place, now_ms) = ((key, key == SOURCE_KEY), true_ms(self.now));

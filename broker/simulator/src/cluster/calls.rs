@@ -15,13 +15,20 @@ use synod_server::simulation::ImageReader;
 pub(crate) struct Outbox {
     pub(crate) image: ImageReader,
     pub(crate) kv: Forwarder,
+    pub(crate) archive: Arc<synod_archive::Hub>,
     wall_ms: Arc<AtomicI64>,
     sent: Arc<Mutex<Vec<(NodeId, ControlMessage)>>>,
 }
 
 impl Outbox {
     pub(crate) fn new(image: ImageReader) -> Outbox {
-        Outbox { image, kv: Forwarder::default(), wall_ms: Arc::default(), sent: Arc::default() }
+        Outbox {
+            image,
+            archive: Arc::default(),
+            kv: Forwarder::default(),
+            wall_ms: Arc::default(),
+            sent: Arc::default(),
+        }
     }
 
     pub(crate) fn set_wall_ms(&self, wall_ms: i64) {

@@ -8,10 +8,25 @@ use synod_log::data_dir::{ClusterClaim, DataDir};
 use synod_log::identity::DirectoryId;
 use synod_log::key::PartitionKey;
 use synod_log::memory::Fault;
+use synod_log::random::Random;
 use synod_log::wal::{self, MIN_FILE_SIZE, Wal};
 use synod_log::{ClusterId, Identity, MemoryStorage, Storage};
+use synod_node::calls::{Calls, CallsParts};
+use synod_node::controller::{ControllerContext, RegisterBroker};
+use synod_node::messages::Incarnation;
+use synod_node::metadata::record::{Endpoint, Listener};
+use synod_node::metadata::{BrokerId, IncarnationId, LEVEL, Membership, MetadataImage};
+use synod_node::metadata_quorum::{
+    Control, GroupParts, KeepMembership, METADATA_KEY, Publish, known_starts, open_metadata,
+};
+use synod_node::partition::{Copies, EndReason, Partition, Past};
+use synod_node::shard::{CompactionTurn, Place, Shard, ShardParts};
 use synod_paxos::NodeId;
+use synod_server::simulation::{
+    ImagePublisher, Introduction, id_of, membership_of, sole_membership,
+};
 
+use super::archive::ArchiveTask;
 use crate::agenda::Micros;
 use crate::checks::markers::Outgoing;
 use crate::cluster::calls::Outbox;
@@ -23,20 +38,6 @@ use crate::faults::copies::OlderCopy;
 use crate::faults::corruption::Whole;
 use crate::invariants::s03_promises::ballot;
 use crate::invariants::s04_decided_end::Held;
-use synod_log::random::Random;
-use synod_node::calls::{Calls, CallsParts};
-use synod_node::controller::{ControllerContext, RegisterBroker};
-use synod_node::messages::Incarnation;
-use synod_node::metadata::record::{Endpoint, Listener};
-use synod_node::metadata::{BrokerId, IncarnationId, LEVEL, Membership, MetadataImage};
-use synod_node::metadata_quorum::{
-    Control, GroupParts, KeepMembership, METADATA_KEY, Publish, known_starts, open_metadata,
-};
-use synod_node::partition::{Copies, EndReason, Partition, Past};
-use synod_node::shard::{CompactionTurn, Place, Shard, ShardParts};
-use synod_server::simulation::{
-    ImagePublisher, Introduction, id_of, membership_of, sole_membership,
-};
 
 /// Where a broker's data is on its disk.
 pub(crate) const DATA: &str = "/data";
@@ -208,7 +209,10 @@ impl Machine {
             shard_count: 1,
             config: setting.config.clone(),
             directory: Arc::clone(&directory),
-            routes: synod_node::routes::routes(&outbox.kv),
+            routes: synod_node::routes::routes(&outbox.kv)
+                .into_iter()
+                .chain([outbox.archive.route()])
+                .collect(),
             transport: Box::new(outbox.clone()),
         });
         let mut shard = Shard::new(ShardParts {
@@ -320,7 +324,7 @@ impl Machine {
                 address: None,
             },
             starts: data_dir.starts().clone(),
-            new_cluster_id: "simulated".into(),
+            new_cluster_id: setting.cluster_id.into(),
             seed: u64::from_le_bytes(
                 *introduction.incarnation.random.first_chunk().expect("16 bytes"),
             ),
@@ -330,8 +334,10 @@ impl Machine {
         let parts = (setting, &ended, &outbox);
         let shard = self.shard(pid, &data_dir, &journal, incarnation, control, parts);
         let source = Source::Cluster(introduction);
+        let archive = ArchiveTask::new(outbox.archive.clone(), shard.calls(), setting);
         let mut process = Process::new(pid, data_dir, journal, shard, source, outbox, ended);
         process.begun.push(begun);
+        process.archive = archive;
         self.process = Some(process);
         Ok(())
     }

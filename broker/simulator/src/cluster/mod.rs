@@ -1,5 +1,6 @@
 //! The simulated cluster: machines, broker processes, clocks and the network.
 
+pub(crate) mod archive;
 pub(crate) mod calls;
 pub(crate) mod clocks;
 pub(crate) mod controller;

@@ -10,15 +10,6 @@ use std::sync::mpsc::{self, TryRecvError};
 use synod_log::data_dir::DataDir;
 use synod_log::key::PartitionKey;
 use synod_log::waiting;
-use synod_node::reply::Reply;
-use synod_paxos::{Durable, NodeId};
-
-use crate::agenda::Micros;
-use crate::checks::markers::Outgoing;
-use crate::checks::snapshot::Snapshots;
-use crate::cluster::calls::Outbox;
-use crate::cluster::journal::Journal;
-use crate::workloads::request::{Answered, Produce};
 use synod_node::calls::Calls;
 use synod_node::clock::Clock;
 use synod_node::controller::{Answer, Ask, ControllerRequest};
@@ -32,10 +23,20 @@ use synod_node::partition::{
     AppendItem, AppendOutcome, AppendReply, AppendRequest, DeletionError, OpenError, Partition,
     PartitionError,
 };
+use synod_node::reply::Reply;
 use synod_node::shard::{Done, Shard, ShardRequest, Sync, Work};
 use synod_node::state_log::{Now, Request};
 use synod_node::transactions::Ended;
+use synod_paxos::{Durable, NodeId};
 use synod_server::simulation::{ImagePublisher, Introduction};
+
+use super::archive::ArchiveTask;
+use crate::agenda::Micros;
+use crate::checks::markers::Outgoing;
+use crate::checks::snapshot::Snapshots;
+use crate::cluster::calls::Outbox;
+use crate::cluster::journal::Journal;
+use crate::workloads::request::{Answered, Produce};
 
 /// Ticks between two scrubs of a process that scrubs rarely.
 const SCRUB_TICKS: u64 = 4;
@@ -57,6 +58,8 @@ pub(crate) enum Input {
     Journal,
     /// Marks have waited long enough for company.
     LazyMarks,
+    /// The object store has responded.
+    Wake,
     /// The last turn has left something to write.
     More,
     /// A script says who leads a partition in which round.
@@ -159,6 +162,7 @@ pub(crate) struct Process {
     pub(crate) journal: Journal,
     pub(crate) shard: Shard,
     pub(crate) calls: Calls,
+    pub(crate) archive: Option<ArchiveTask>,
     /// From the first turn on.
     pub(crate) clock: Option<Clock>,
     /// The machine's wall clock in this turn.
@@ -208,6 +212,7 @@ impl Process {
             source,
             outbox,
             clock: None,
+            archive: None,
             system_ms: 0,
             followed_end: 0,
             observed_end: 0,
@@ -284,7 +289,7 @@ impl Process {
                 }
                 Ok(())
             }
-            Input::LazyMarks => Ok(()),
+            Input::LazyMarks | Input::Wake => Ok(()),
             Input::More => {
                 self.is_turn_due = false;
                 Ok(())
@@ -405,6 +410,7 @@ impl Process {
                 self.shard.handle_image(&image)?;
             }
             if !self.ask_controller() && !is_news {
+                self.archive.iter_mut().for_each(|it| it.poll(now));
                 return Ok(());
             }
         }

@@ -11,7 +11,7 @@ use synod_node::config::{Config, GroupConfig};
 use synod_node::controller::ControllerContext;
 use synod_node::groups::{Coordinator, OFFSETS_TOPIC, Shown};
 use synod_node::host::Kind;
-use synod_node::kafka_config::{ConfigView, SharedConfigs, StaticConfigs, TopicConfig};
+use synod_node::kafka_config::{ConfigView, SharedConfigs, StaticConfigs, Tiering, TopicConfig};
 use synod_node::kv::{KV_TOPIC, KvService};
 use synod_node::limits::PARTITIONS_PER_TURN;
 use synod_node::memory::Budgets;
@@ -25,6 +25,8 @@ use synod_paxos::{NodeId, ReplicaConfig};
 use crate::bugs::bug::Bug;
 use crate::checks::markers::Outgoing;
 use crate::options::Options;
+use crate::workloads::archive::is_tiered;
+use crate::workloads::archive::store::Requests;
 use crate::workloads::compaction::{COMPACTED_KEY, COMPACTED_TOPIC, is_compacted};
 use crate::workloads::kv::{FENCED_TOPIC, LOCK};
 use crate::workloads::mirror::{MIRROR_TOPIC, Reads};
@@ -36,6 +38,8 @@ use crate::workloads::scheduled::{SOURCE_TOPIC, TARGET_TOPIC};
 pub(crate) struct Setting {
     pub(crate) config: Arc<Config>,
     pub(crate) mirror_reads: Reads,
+    pub(crate) store_requests: Requests,
+    pub(crate) cluster_id: &'static str,
     topic_config: Arc<TopicConfig>,
     compacted_topic: Arc<TopicConfig>,
     internal_topic: Arc<TopicConfig>,
@@ -66,7 +70,10 @@ impl Setting {
             config.group_defaults.insert(format!("group.consumer.{name}.ms"), ms.into());
         }
         config.storage.carrier_size.0 = u64::from(options.workload.wal);
-        if options.workload.scheduled || options.has_retention() {
+        config.object_store.url = options.workload.archives.then(|| "file:///simulated".into());
+        config.object_store.upload_interval = Duration::from_millis(300);
+        config.object_store.cleanup_interval = Duration::from_millis(700);
+        if options.workload.scheduled || options.workload.archives || options.has_retention() {
             config.storage.retention_check_interval = Duration::from_millis(500);
         }
         let config = Arc::new(config);
@@ -82,6 +89,8 @@ impl Setting {
             config,
             topic_config,
             mirror_reads: Reads::default(),
+            store_requests: Requests::default(),
+            cluster_id: if options.is_restored { "restored" } else { "simulated" },
             internal_topic: Arc::new(TopicConfig { is_internal: true, ..compacted_topic.clone() }),
             compacted_topic: Arc::new(compacted_topic),
             tight: options.tuning.tight,
@@ -177,9 +186,20 @@ impl Setting {
                 _ => &others,
             })
         };
-        let topic = move |_: &MetadataImage, topic: &TopicImage| match topic.is_deleted() {
-            true => Arc::new(TopicConfig::clone(&by_name(topic)).soft_deleted()),
-            false => by_name(topic),
+        let topic = move |_: &MetadataImage, topic: &TopicImage| {
+            let mut config = TopicConfig {
+                is_restoring: topic.is_restoring(),
+                ..TopicConfig::clone(&by_name(topic))
+            };
+            if is_tiered(topic) {
+                config.tiering = Some(Tiering {
+                    is_copying: true,
+                    local_retention: None,
+                    local_retention_size: Some(0),
+                });
+                config.segment_size = config.segment_size.min(2_000);
+            }
+            Arc::new(if topic.is_deleted() { config.soft_deleted() } else { config })
         };
         Configs {
             broker: self.config.clone(),

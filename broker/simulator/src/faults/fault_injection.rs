@@ -9,8 +9,7 @@ use crate::agenda::{MS, Micros, SECOND};
 use crate::checks::violation::Checked;
 use crate::cluster::controller::Controller;
 use crate::cluster::machine::Machine;
-use crate::cluster::process::machine_of;
-use crate::cluster::process::{Input, Process, node};
+use crate::cluster::process::{Input, Process, machine_of, node};
 use crate::faults::corruption::Target;
 use crate::faults::plan::{Fault, StorageFault, around};
 use crate::world::{Event, World};
@@ -132,6 +131,7 @@ impl World {
         let count = match self.options.workload.queues
             || self.options.workload.scheduled
             || self.options.workload.mirrors
+            || self.options.workload.archives
         {
             true => self.controller.assignments().count(),
             false => self.options.partition_count,

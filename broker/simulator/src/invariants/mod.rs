@@ -29,6 +29,7 @@
 //! | S27 scheduled delivery | for each delivered record, and at the end |
 //! | S28 mirrors | for each decided batch and each fetched offset, and at the end |
 //! | S29 receipts | for each response to a worker without a session, and at the end |
+//! | S30 object store | after each change of the store or the metadata, and for each restore |
 //!
 //! S14 (a superseded leader acks nothing) is S5 at the time of the ack: what it acks would not be
 //! decided.
@@ -63,6 +64,7 @@ pub(super) mod s26_queues;
 pub(super) mod s27_schedules;
 pub(super) mod s28_mirrors;
 pub(super) mod s29_receipts;
+pub(super) mod s30_archive;
 
 use std::collections::BTreeMap;
 
@@ -92,6 +94,7 @@ use self::s26_queues::Ledger;
 use self::s27_schedules::Schedules;
 use crate::checks::history::{FIRST_TIMESTAMP, History};
 use crate::checks::violation::Checked;
+use crate::workloads::archive::is_restored;
 use crate::workloads::compaction::{COMPACTED_ID, COMPACTED_KEY, is_compacted};
 use crate::workloads::mirror::{self, is_mirrored};
 use crate::workloads::queues::is_of_queues;
@@ -123,6 +126,7 @@ pub(crate) struct Invariants {
     pub(crate) queues: BTreeMap<(usize, PartitionKey), Ledger>,
     pub(crate) messages: s29_receipts::Messages,
     pub(crate) schedules: Schedules,
+    pub(crate) archive: s30_archive::Archive,
     pub(crate) mirrors: [s28_mirrors::Copy; mirror::PARTITIONS],
 }
 
@@ -159,7 +163,7 @@ impl Invariants {
         header: &BatchHeader,
         history: &mut History,
     ) -> Checked {
-        if is_compacted(key) {
+        if is_compacted(key) || is_restored(key) {
             self.decided.note_end(key, header.end_offset());
             return Ok(());
         }

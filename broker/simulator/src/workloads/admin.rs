@@ -15,6 +15,7 @@ use synod_node::transactions::TRANSACTIONS_TOPIC;
 
 use crate::agenda::{MS, Micros, SECOND};
 use crate::cluster::process::Input;
+use crate::workloads::archive::is_restored;
 use crate::workloads::clients::key_of;
 use crate::workloads::compaction::{
     COMPACTED_ID, COMPACTED_KEY, COMPACTED_TOPIC, RETENTION, is_compacted,
@@ -187,6 +188,9 @@ impl World {
         };
         let image = process.image();
         let news = self.controller.follow(&image, self.now);
+        if self.options.is_restored {
+            return;
+        }
         if self.options.groups && news.created.iter().any(|key| is_of_groups(*key)) {
             self.begin_groups();
         }
@@ -218,6 +222,7 @@ impl World {
                 && !is_of_queues(*key)
                 && !is_of_schedules(*key)
                 && !is_mirrored(*key)
+                && !is_restored(*key)
         };
         for key in news.created.into_iter().filter(is_passing) {
             let producer = self.clients.add_passing(key);

@@ -37,6 +37,9 @@ pub(crate) struct Workload {
     /// Delete and restore the topics of the other workloads, with the real controller.
     #[arg(long)]
     pub(crate) undeletes: bool,
+    /// Tier topics, and make and restore backups, with a faulty object store.
+    #[arg(long)]
+    pub(crate) archives: bool,
     /// Brokers join and leave, and replicas and voters are reassigned.
     #[arg(
         long = "still",
@@ -60,6 +63,7 @@ impl Workload {
         scheduled: false,
         mirrors: false,
         undeletes: false,
+        archives: false,
         moves: false,
     };
 
@@ -85,6 +89,8 @@ impl Workload {
             Workload { mirrors: true, ..base },
             Workload { undeletes: true, transacts: true, ..base },
             Workload { undeletes: true, queues: true, scheduled: true, ..base },
+            Workload { archives: true, transacts: true, ..base },
+            Workload { archives: true, queues: true, compacts: true, ..base },
         ]
     }
 
@@ -108,6 +114,7 @@ impl fmt::Display for Workload {
             (self.scheduled, "scheduled"),
             (self.mirrors, "mirrors"),
             (self.undeletes, "undeletes"),
+            (self.archives, "archives"),
             (!self.moves, "still"),
         ];
         flags.iter().filter(|(is_set, _)| *is_set).try_for_each(|(_, name)| write!(f, " --{name}"))

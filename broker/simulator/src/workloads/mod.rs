@@ -1,6 +1,7 @@
 //! Simulated clients and operators, and the flags that select them.
 
 pub(crate) mod admin;
+pub(crate) mod archive;
 pub(crate) mod clients;
 pub(crate) mod compaction;
 pub(crate) mod consumer_groups;

@@ -23,6 +23,7 @@ use self::worker::Worker;
 use crate::agenda::{MS, Micros};
 use crate::checks::violation::{Checked, Violation};
 use crate::invariants::s26_queues::{self, Ledger, Log, Rules};
+use crate::invariants::s30_archive::aborted_in;
 use crate::workloads::admin::create_with;
 use crate::workloads::compaction::{COMPACTED_KEY, COMPACTED_TOPIC};
 use crate::workloads::key_writers::{KeyWriters, NAMED_KEYS};
@@ -30,7 +31,7 @@ use crate::world::{Event, World};
 
 pub(crate) const JOBS_KEY: PartitionKey =
     PartitionKey { topic: *b"jobs of a queue!", partition: 0 };
-const JOBS_TOPIC: &str = "jobs";
+pub(crate) const JOBS_TOPIC: &str = "jobs";
 
 const DEAD_KEY: PartitionKey = PartitionKey { topic: *b"the dead letters", partition: 0 };
 const DEAD_TOPIC: &str = "dlq.jobs";
@@ -223,6 +224,12 @@ impl World {
         let missing = || Violation::new(s26_queues::FINISHED, format!("{key} has no leader"));
         let (broker, view) = found.ok_or_else(missing)?;
         let end = self.invariants.decided.end(key);
-        Log::parse([self.bytes_of(broker, key, 0, end)?], view.log().aborted_transactions(0, end))
+        let bytes = self.bytes_of(broker, key, 0, end)?;
+        let aborted = if view.uses_tiering() {
+            aborted_in(&bytes)
+        } else {
+            view.log().aborted_transactions(0, end)
+        };
+        Log::parse([bytes], aborted)
     }
 }
