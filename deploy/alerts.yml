@@ -77,6 +77,24 @@ groups:
         expr: max by (mirror) (synod_mirror_source_written_topics) > 0
         annotations:
           summary: "The source of {{ $labels.mirror }} has records that {{ $value }} promoted topics lack"
+      - alert: SynodUploadLagging
+        expr: synod_tiered_upload_lag_seconds > 1800
+        annotations:
+          summary: "{{ $labels.instance }} has tiered records that have awaited their upload for {{ $value | humanizeDuration }}"
+      - alert: SynodObjectStoreFailing
+        expr: rate(synod_object_store_errors_total[2m]) > 0.1
+        for: 10m
+        annotations:
+          summary: "Requests of {{ $labels.instance }} to the object store fail; see its log"
+      - alert: SynodBackupOld
+        expr: min by (job) (time() - synod_backup_last_timestamp_seconds > 2 * (synod_backup_interval_seconds > 0))
+        for: 15m
+        annotations:
+          summary: "The last backup is older than two intervals; run synod backup status"
+      - alert: SynodBackupFailed
+        expr: max by (job) (synod_backup_failed) > 0
+        annotations:
+          summary: "The last backup or restore has failed; run synod backup status"
       - alert: SynodDescriptorsRunningOut
         expr: process_open_fds{job="synod"} / process_max_fds{job="synod"} > 0.4
         annotations:

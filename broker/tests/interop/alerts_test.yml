@@ -39,3 +39,19 @@ tests:
       - expr: count by (instance) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: [{labels: '{instance="failing"}', value: 2}]
+  - interval: 1m
+    input_series:
+      - {series: 'synod_tiered_upload_lag_seconds{job="failing"}', values: 1000+60x20}
+      - {series: 'synod_tiered_upload_lag_seconds{job="healthy"}', values: 600x20}
+      - {series: 'synod_object_store_errors_total{job="failing"}', values: 0+60x20}
+      - {series: 'synod_object_store_errors_total{job="healthy"}', values: 9x20}
+      - {series: 'synod_backup_last_timestamp_seconds{job="failing"}', values: 0x20}
+      - {series: 'synod_backup_last_timestamp_seconds{job="healthy"}', values: 0+60x20}
+      - {series: 'synod_backup_interval_seconds{job="failing"}', values: 60x20}
+      - {series: 'synod_backup_interval_seconds{job="healthy"}', values: 60x20}
+      - {series: 'synod_backup_failed{job="failing"}', values: 1x20}
+      - {series: 'synod_backup_failed{job="healthy"}', values: 0x20}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="failing"}', value: 4}]

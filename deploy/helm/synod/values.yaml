@@ -52,6 +52,27 @@ peerTls:
   key: tls.key
   ca: ca.crt
 
+# The store for backups and tiered topics; see docs/object-store.md.
+objectStore:
+  # s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://ACCOUNT/CONTAINER/PREFIX
+  url: ""
+  endpointUrl: ""
+  region: ""
+  # A secret whose key "credentials" has the credentials file. It may change while brokers run.
+  secretName: ""
+  # Instead of a secret: environment or instance, for a workload identity.
+  credentialsSource: ""
+
+backup:
+  # Time between scheduled backups, such as 1h.
+  interval: ""
+  retention: ""
+  # The backup from which a new installation is restored.
+  restore: ""
+
+# For example, the cloud role of a workload identity.
+serviceAccountAnnotations: {}
+
 # A second listener, named EXTERNAL, for clients outside Kubernetes.
 external:
   # HOST:PORT of broker 0, 1, 2 and so on. Each address gets a Service with that port.

@@ -40,11 +40,13 @@ fn settings(manifests: &str) -> Config {
 #[ignore = "interop: needs Helm"]
 fn valid_values_lint_and_render_settings_that_the_broker_accepts() {
     let node_port = "{replicas: 1, external: {type: NodePort, addresses: ['[::1]:31000']}}";
+    let backups = "{objectStore: {url: 's3://a/b', secretName: keys}, backup: {interval: 1h}}";
     for (version, values, present, absent) in [
         ("1.28.0", "{}", "kind: ClusterRole", "topology.kubernetes.io/zone']"),
         ("v1.35.1-eks-1", "{}", "labels['topology.kubernetes.io/zone']", "kind: ClusterRole"),
         ("1.35.0", "rack: {label: example.com/shelf}", "kind: ClusterRole", "kubernetes.io/zone"),
         ("1.34.0", "rack: {source: none}", "command: [synod, serve]", "SYNOD_RACK"),
+        ("1.34.0", backups, "secretName: keys", "credentials_source"),
         ("1.34.0", "replicas: 2", "--join=1@synod-1.", ",1@synod-1."),
         ("1.34.0", "replicas: 9", ",2@synod-2.", "3@"),
         ("1.34.0", node_port, "nodePort: 31000", "LoadBalancer"),

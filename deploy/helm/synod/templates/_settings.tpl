@@ -50,6 +50,18 @@
 {{- if .Values.peerTls.secretName }}
 - --set=peers.tls=require
 {{- end }}
+{{- with .Values.objectStore }}
+{{- if and .url (eq (empty .secretName) (empty .credentialsSource)) }}
+{{- fail "objectStore.url needs either objectStore.secretName or objectStore.credentialsSource" }}
+{{- end }}
+{{- $file := and .secretName "/etc/synod/object-store/credentials" }}
+{{- range $name, $value := dict "url" .url "endpoint_url" .endpointUrl "region" .region "credentials_source" .credentialsSource "credentials_file" $file }}
+{{- if $value }}{{ include "synod.configArgs" (list "object_store." (dict $name $value)) }}{{ end }}
+{{- end }}
+{{- end }}
+{{- range $name, $value := .Values.backup }}
+{{- if $value }}{{ include "synod.configArgs" (list "backup." (dict $name $value)) }}{{ end }}
+{{- end }}
 {{- include "synod.configArgs" (list "" .Values.config) }}
 {{- end }}
 

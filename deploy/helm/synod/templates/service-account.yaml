@@ -5,6 +5,9 @@ metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "synod.labels" . | nindent 4 }}
+  {{- with .Values.serviceAccountAnnotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 {{- if eq (include "synod.rackSource" .) "node" }}
 {{- $role := printf "%s:%s" .Release.Namespace $name | quote }}
 ---

@@ -1,7 +1,7 @@
 {{- $name := include "synod.name" . }}
 {{- $rackSource := include "synod.rackSource" . }}
 {{- $image := printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) }}
-{{- $secrets := dict "tls" .Values.tls.secretName "peers" .Values.peerTls.secretName -}}
+{{- $secrets := dict "tls" .Values.tls.secretName "peers" .Values.peerTls.secretName "object-store" (.Values.objectStore).secretName -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
