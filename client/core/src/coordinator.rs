@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use synod_wire::messages::find_coordinator::FindCoordinatorRequest;
 use synod_wire::{ErrorCode, Request, Str};
 use tokio::time::{Instant, sleep, timeout};
@@ -65,27 +66,29 @@ impl Coordinator {
         }
     }
 
-    /// Looks up the coordinator's broker id and caches it.
-    pub(crate) async fn find(&self) -> Result<i32, Error> {
-        let key = Str::from(&*self.group);
-        let request = FindCoordinatorRequest {
-            key: key.clone(),
-            key_type: self.kind,
-            coordinator_keys: vec![key],
-            ..FindCoordinatorRequest::default()
-        };
-        let response = self.cluster.ask_any(&request).await?;
-        let (code, message, id) = match response.coordinators.first() {
-            Some(found) => (found.error_code, found.error_message.clone(), found.node_id),
-            None => (response.error_code, response.error_message, response.node_id),
-        };
-        let what = if self.kind == GROUP { "group" } else { "transactional id" };
-        Error::check(code, || format!("{what} {}", self.group), message.as_deref())?;
-        if self.cluster.metadata().broker(id).is_none() {
-            self.cluster.refresh_metadata().await?;
-        }
-        *self.known.lock().unwrap_or_else(PoisonError::into_inner) = Some(id);
-        Ok(id)
+    /// Looks up the coordinator's broker id and caches it. Boxed so that it is compiled only once.
+    pub(crate) fn find(&self) -> BoxFuture<'_, Result<i32, Error>> {
+        Box::pin(async move {
+            let key = Str::from(&*self.group);
+            let request = FindCoordinatorRequest {
+                key: key.clone(),
+                key_type: self.kind,
+                coordinator_keys: vec![key],
+                ..FindCoordinatorRequest::default()
+            };
+            let response = self.cluster.ask_any(&request).await?;
+            let (code, message, id) = match response.coordinators.first() {
+                Some(found) => (found.error_code, found.error_message.clone(), found.node_id),
+                None => (response.error_code, response.error_message, response.node_id),
+            };
+            let what = if self.kind == GROUP { "group" } else { "transactional id" };
+            Error::check(code, || format!("{what} {}", self.group), message.as_deref())?;
+            if self.cluster.metadata().broker(id).is_none() {
+                self.cluster.refresh_metadata().await?;
+            }
+            *self.known.lock().unwrap_or_else(PoisonError::into_inner) = Some(id);
+            Ok(id)
+        })
     }
 
     /// Clears the cached broker id, so that the next request looks up the coordinator again.

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use futures_util::future::BoxFuture;
 use synod_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use synod_wire::{ErrorCode, Str};
 use tokio::time::{Instant, sleep};
@@ -333,43 +334,46 @@ impl Cluster {
         Backoff::new(self.inner.config.backoff_first, self.inner.config.backoff_max)
     }
 
-    async fn refresh(&self, ask: Ask<'_>) -> Result<Arc<Metadata>, Error> {
-        let before = self.state().refreshed_at;
-        let _one_at_a_time = self.inner.refreshing.lock().await;
-        if let Ask::Wanted = ask {
-            // Reuse the result of a refresh that completed while this call waited for the lock.
-            let state = self.state();
-            if state.refreshed_at > before {
-                return Ok(state.metadata.clone());
+    /// Fetches metadata. Boxed because almost every future of the client may await it.
+    fn refresh<'a>(&'a self, ask: Ask<'a>) -> BoxFuture<'a, Result<Arc<Metadata>, Error>> {
+        Box::pin(async move {
+            let before = self.state().refreshed_at;
+            let _one_at_a_time = self.inner.refreshing.lock().await;
+            if let Ask::Wanted = ask {
+                // Reuse the result of a refresh that completed while this call waited for the lock.
+                let state = self.state();
+                if state.refreshed_at > before {
+                    return Ok(state.metadata.clone());
+                }
             }
-        }
-        let started = Instant::now();
-        let names = |names: &BTreeSet<Arc<str>>| {
-            names.iter().map(|name| Str::from(&**name)).map(Some).collect()
-        };
-        let names: Option<Vec<Option<Str>>> = match &ask {
-            Ask::All => None,
-            Ask::Wanted => Some(names(&self.state().wanted)),
-            Ask::One(name, _) => Some(vec![Some(Str::from(*name))]),
-        };
-        let topic = |name| MetadataRequestTopic { name, ..MetadataRequestTopic::default() };
-        let request = MetadataRequest {
-            topics: names.map(|names| names.into_iter().map(topic).collect()),
-            allow_auto_topic_creation: matches!(ask, Ask::One(_, true)),
-            ..MetadataRequest::default()
-        };
-        let response = match ask {
-            // This refresh is how a new controller is found, so it must not prefer the old one.
-            Ask::Wanted => self.ask_first(None, &request).await?,
-            Ask::All | Ask::One(..) => self.ask_any(&request).await?,
-        };
-        let mut state = self.state();
-        let metadata = Arc::new(state.metadata.updated(response, matches!(ask, Ask::All)));
-        state.metadata = metadata.clone();
-        state.refreshed_at = started;
-        state.shunned.retain(|_, until| *until > started);
-        state.slots.retain(|(id, _), _| metadata.broker(*id).is_some());
-        Ok(metadata)
+            let started = Instant::now();
+            let names = |names: &BTreeSet<Arc<str>>| {
+                names.iter().map(|name| Str::from(&**name)).map(Some).collect()
+            };
+            let names: Option<Vec<Option<Str>>> = match &ask {
+                Ask::All => None,
+                Ask::Wanted => Some(names(&self.state().wanted)),
+                Ask::One(name, _) => Some(vec![Some(Str::from(*name))]),
+            };
+            let topic = |name| MetadataRequestTopic { name, ..MetadataRequestTopic::default() };
+            let request = MetadataRequest {
+                topics: names.map(|names| names.into_iter().map(topic).collect()),
+                allow_auto_topic_creation: matches!(ask, Ask::One(_, true)),
+                ..MetadataRequest::default()
+            };
+            let response = match ask {
+                // This refresh is how a new controller is found, so it must not prefer the old one.
+                Ask::Wanted => self.ask_first(None, &request).await?,
+                Ask::All | Ask::One(..) => self.ask_any(&request).await?,
+            };
+            let mut state = self.state();
+            let metadata = Arc::new(state.metadata.updated(response, matches!(ask, Ask::All)));
+            state.metadata = metadata.clone();
+            state.refreshed_at = started;
+            state.shunned.retain(|_, until| *until > started);
+            state.slots.retain(|(id, _), _| metadata.broker(*id).is_some());
+            Ok(metadata)
+        })
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

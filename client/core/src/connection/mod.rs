@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use synod_wire::{Frame, Request, Str};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -76,22 +77,31 @@ impl Connection {
     /// [`Error::Protocol`], [`Error::Timeout`] or [`Error::Disconnected`] if the peer is not a
     /// Kafka broker; [`Error::Tls`] or [`Error::Authentication`] if TLS or SASL fails.
     pub async fn open(address: &str, config: &ClientConfig) -> Result<Self, Error> {
-        // Boxed to keep the TLS handshake's state out of every future that may connect.
-        let mut socket = Box::pin(Socket::open(address, config)).await?;
-        let versions = versions::negotiate(&mut socket).await?;
-        let login = Box::pin(Login::first(&mut socket, &versions)).await?;
-        let (requests, queue) = mpsc::channel(QUEUE_LENGTH);
-        let shared = Shared {
-            address: socket.address.clone(),
-            client_id: Str::from(&*config.client_id),
-            request_timeout: config.request_timeout,
-            versions,
-            next_correlation_id: AtomicI32::new(0),
-            requests,
-            silence: socket.silence.clone(),
-        };
-        tokio::spawn(Driver::new(socket, login, queue).run());
-        Ok(Self { shared: Arc::new(shared) })
+        Self::establish(address, config).await
+    }
+
+    /// Boxed to keep the handshakes' state and code out of every future that may connect.
+    fn establish<'a>(
+        address: &'a str,
+        config: &'a ClientConfig,
+    ) -> BoxFuture<'a, Result<Self, Error>> {
+        Box::pin(async move {
+            let mut socket = Socket::open(address, config).await?;
+            let versions = versions::negotiate(&mut socket).await?;
+            let login = Login::first(&mut socket, &versions).await?;
+            let (requests, queue) = mpsc::channel(QUEUE_LENGTH);
+            let shared = Shared {
+                address: socket.address.clone(),
+                client_id: Str::from(&*config.client_id),
+                request_timeout: config.request_timeout,
+                versions,
+                next_correlation_id: AtomicI32::new(0),
+                requests,
+                silence: socket.silence.clone(),
+            };
+            tokio::spawn(Driver::new(socket, login, queue).run());
+            Ok(Self { shared: Arc::new(shared) })
+        })
     }
 
     /// The address this connection was opened to.

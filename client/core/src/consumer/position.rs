@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::OffsetReset;
@@ -171,42 +172,44 @@ impl Position {
     }
 }
 
-/// Resolves each partition's [`Start`] to an offset.
+/// Resolves each partition's [`Start`] to an offset. Boxed so that it is compiled only once.
 #[doc(hidden)]
-pub async fn resolve(
-    cluster: &Cluster,
-    starts: &BTreeMap<TopicPartition, Start>,
+pub fn resolve<'a>(
+    cluster: &'a Cluster,
+    starts: &'a BTreeMap<TopicPartition, Start>,
     isolation: Isolation,
-) -> Result<BTreeMap<TopicPartition, i64>, Error> {
-    let mut offsets = BTreeMap::new();
-    // Looking up the log start offsets checks that the partitions exist, and gives lower bounds.
-    let beginnings =
-        cluster.list_offsets(starts.keys().cloned(), OffsetSpec::Beginning, isolation).await;
-    let beginnings = all_found(beginnings)?;
-    let needs_end = starts
-        .iter()
-        .filter(|(_, start)| matches!(start, Start::End | Start::Last(_) | Start::Timestamp(_)));
-    let needs_end = needs_end.map(|(partition, _)| partition.clone()).collect::<Vec<_>>();
-    let ends = cluster.list_offsets(needs_end, OffsetSpec::End, isolation).await;
-    let ends = all_found(ends)?;
-    for (partition, start) in starts {
-        let beginning = beginnings.get(partition).copied().unwrap_or(0);
-        let end = ends.get(partition).copied().unwrap_or(beginning);
-        let offset = match *start {
-            Start::Beginning => beginning,
-            Start::End => end,
-            Start::Offset(offset) => i64::try_from(offset).unwrap_or(i64::MAX),
-            Start::Last(count) => {
-                let count = i64::try_from(count).unwrap_or(i64::MAX);
-                end.saturating_sub(count).max(beginning)
-            }
-            Start::Timestamp(timestamp) => {
-                at_time(cluster, partition, timestamp, isolation).await?.unwrap_or(end)
-            }
-        };
-        offsets.insert(partition.clone(), offset);
-    }
-    Ok(offsets)
+) -> BoxFuture<'a, Result<BTreeMap<TopicPartition, i64>, Error>> {
+    Box::pin(async move {
+        let mut offsets = BTreeMap::new();
+        // Looking up the log start offsets checks that the partitions exist, and gives lower bounds.
+        let beginnings =
+            cluster.list_offsets(starts.keys().cloned(), OffsetSpec::Beginning, isolation).await;
+        let beginnings = all_found(beginnings)?;
+        let needs_end = starts.iter().filter(|(_, start)| {
+            matches!(start, Start::End | Start::Last(_) | Start::Timestamp(_))
+        });
+        let needs_end = needs_end.map(|(partition, _)| partition.clone()).collect::<Vec<_>>();
+        let ends = cluster.list_offsets(needs_end, OffsetSpec::End, isolation).await;
+        let ends = all_found(ends)?;
+        for (partition, start) in starts {
+            let beginning = beginnings.get(partition).copied().unwrap_or(0);
+            let end = ends.get(partition).copied().unwrap_or(beginning);
+            let offset = match *start {
+                Start::Beginning => beginning,
+                Start::End => end,
+                Start::Offset(offset) => i64::try_from(offset).unwrap_or(i64::MAX),
+                Start::Last(count) => {
+                    let count = i64::try_from(count).unwrap_or(i64::MAX);
+                    end.saturating_sub(count).max(beginning)
+                }
+                Start::Timestamp(timestamp) => {
+                    at_time(cluster, partition, timestamp, isolation).await?.unwrap_or(end)
+                }
+            };
+            offsets.insert(partition.clone(), offset);
+        }
+        Ok(offsets)
+    })
 }
 
 /// Looks up start offsets: the group's committed ones, or else those of the reset policy.
