@@ -25,26 +25,39 @@ impl Shard {
         };
         let view = partition.view().clone();
         let end = before.unwrap_or(view.high_watermark());
-        if !view.uses_tiering() || view.leading_round().is_none() || end > view.high_watermark() {
+        let is_rejected = view.leading_round().is_none() || end > view.high_watermark();
+        if is_rejected || reply.is_none() && !view.uses_tiering() {
             return partition.delete(before, reply, &mut self.effects);
         }
         let reply = reply.unwrap_or_else(|| Reply::new(drop));
-        let (calls, reply) =
-            (self.calls().clone(), reply.or_if_dropped(Err(DeletionError::NotLeader)));
-        let trim = ArchiveRequest::Trim(TopicId::of(key), key.partition, end);
-        let decided = move |response| {
-            if response == Ok(Answer::Done(Ok(()))) {
-                let later = calls.clone();
-                let deleted = move |result| match result {
-                    Ok(_) => respond_when_visible(&later, key, end, reply),
-                    Err(error) => reply.send(Err(error)),
-                };
-                calls.delete_local(key, end, Reply::new(deleted));
-            }
+        let calls = self.inbox.calls().clone();
+        if view.uses_tiering() {
+            delete_tiered(&calls, key, end, reply);
+            return Ok(());
+        }
+        let deleted = move |result| match result {
+            // Tiering was enabled meanwhile, and the first upload may have the deleted records.
+            Ok(start) if view.uses_tiering() => delete_tiered(&calls, key, start, reply),
+            result => reply.send(result),
         };
-        self.calls().ask(Ask::Archive(trim), Reply::new(decided));
-        Ok(())
+        partition.delete(before, Some(Reply::new(deleted)), &mut self.effects)
     }
+}
+
+fn delete_tiered(calls: &Calls, key: PartitionKey, end: u64, reply: DeleteReply) {
+    let reply = reply.or_if_dropped(Err(DeletionError::NotLeader));
+    let (first, second) = (calls.clone(), calls.clone());
+    let deleted = move |result| match result {
+        Ok(_) => respond_when_visible(&second, key, end, reply),
+        Err(error) => reply.send(Err(error)),
+    };
+    let decided = move |response| {
+        if response == Ok(Answer::Done(Ok(()))) {
+            first.delete_local(key, end, Reply::new(deleted));
+        }
+    };
+    let trim = ArchiveRequest::Trim(TopicId::of(key), key.partition, end);
+    calls.ask(Ask::Archive(trim), Reply::new(decided));
 }
 
 fn respond_when_visible(calls: &Calls, key: PartitionKey, end: u64, reply: DeleteReply) {
