@@ -19,7 +19,7 @@ use crate::mutex::lock;
 use crate::planted::{PlantedBug, is_planted};
 use crate::segment::seal;
 use crate::segment::{Fence, Segment};
-use crate::snapshots::{NewSnapshot, Snapshots};
+use crate::snapshots::{self, NewSnapshot, Snapshots};
 use crate::start::StartFile;
 use crate::storage::{Access, File, Storage, remove_if_there};
 
@@ -311,7 +311,7 @@ impl BackgroundJob {
                     start_file.raise(start)?;
                     snapshots.trim(first).map_err(LogError::io(snapshots.dir()))
                 };
-                remove(&*storage, note, &paths)
+                remove(&*storage, note, &paths, &producers)
             }
         };
         let result = match segment {
@@ -340,13 +340,14 @@ fn remove(
     storage: &dyn Storage,
     note: impl Fn() -> LogResult<()>,
     paths: &[PathBuf],
+    producers: &[u8],
 ) -> LogResult<()> {
     debug_assert!(paths.is_sorted(), "the last path must be the newest segment");
     let Some((last, others)) = paths.split_last() else { return note() };
     match note() {
         Ok(()) => remove_segments(storage, paths),
         Err(LogError::Shortage { .. }) => {
-            give_up_space(storage, last).map_err(LogError::io(last))?;
+            give_up_space(storage, last, producers).map_err(LogError::io(last))?;
             remove_segments(storage, others)?;
             if let Some(dir) = last.parent() {
                 // Space comes back when the removals are durable.
@@ -368,8 +369,8 @@ fn remove_segments(storage: &dyn Storage, paths: &[PathBuf]) -> LogResult<()> {
     Ok(())
 }
 
-/// Renames a data file durably and frees its space.
-fn give_up_space(storage: &dyn Storage, path: &Path) -> io::Result<()> {
+/// Renames a data file durably and frees its space, except for that which takes the producer state.
+fn give_up_space(storage: &dyn Storage, path: &Path, producers: &[u8]) -> io::Result<()> {
     let doomed = path.with_extension(DELETED_EXTENSION);
     match storage.rename(path, &doomed) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -380,6 +381,10 @@ fn give_up_space(storage: &dyn Storage, path: &Path) -> io::Result<()> {
     }
     match storage.open_file(&doomed, Access::ReadWrite) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        file => file.map(|file| file.release(0..file.size())),
+        file => {
+            let file = file?;
+            file.release(snapshots::embed(&*file, producers)?..file.size());
+            Ok(())
+        }
     }
 }

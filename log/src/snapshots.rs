@@ -9,7 +9,7 @@ use crate::error::is_resource_exhausted;
 use crate::file_names::file_name;
 use crate::mutex::lock_for_sync;
 use crate::producers::{ProducerSnapshot, ProducerStates};
-use crate::storage::{Storage, read_file, remove_if_there, replace_file, temporary_path};
+use crate::storage::{File, Storage, read_file, remove_if_there, replace_file, temporary_path};
 use crate::transactions::Transactions;
 
 /// Suffix of a snapshot file.
@@ -175,4 +175,26 @@ impl Snapshots {
     fn path(&self, offset: u64) -> PathBuf {
         self.dir.join(file_name(offset, SNAPSHOT_SUFFIX))
     }
+}
+
+/// Writes the size of an image, and the image, over the start of a deleted segment. That needs no
+/// free space. Returns the bytes of the file that are in use.
+pub(crate) fn embed(file: &dyn File, image: &[u8]) -> io::Result<u64> {
+    if image.is_empty() {
+        return Ok(0);
+    }
+    let size = (image.len() as u64).to_le_bytes();
+    match file.write_at(&[IoSlice::new(&size), IoSlice::new(image)], 0) {
+        Err(error) if is_resource_exhausted(&error) => Ok(0),
+        written => written.and_then(|()| file.sync()).map(|()| (size.len() + image.len()) as u64),
+    }
+}
+
+/// What [`embed`] may have written. Its checksum is not verified.
+pub(crate) fn embedded(file: &dyn File) -> Option<Vec<u8>> {
+    let mut head = [0; 8];
+    file.read_at(&mut head, 0).ok()?;
+    let size = Some(u64::from_le_bytes(head)).filter(|it| *it < file.size().min(MAX_SIZE))?;
+    let mut image = vec![0; size as usize];
+    file.read_at(&mut image, head.len() as u64).ok().map(|()| image)
 }

@@ -89,6 +89,7 @@ impl Recovery<'_> {
             let next = found.segments.iter().find(|(base, _)| base > deleted);
             start = start.max(next.map_or(*deleted, |(base, _)| *base));
             match start_file.raise(start) {
+                Ok(()) if found.embedded.is_some() => {}
                 Ok(()) => {
                     self.sync_before_removal()?;
                     for base in &found.deleted {
