@@ -5,6 +5,7 @@
 //! A test that is slow, or needs third-party programs or root, is marked `#[ignore = "KIND"]`.
 //! `.ci/test KIND` runs it; `CONTRIBUTING.md` lists the kinds.
 
+mod backup;
 mod bad_input;
 mod chaos;
 mod client;

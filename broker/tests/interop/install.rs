@@ -230,15 +230,25 @@ pub(crate) fn kubernetes() -> PathBuf {
     const PACKAGES: &str =
         "kubernetes-server=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0";
     const PROGRAMS: &str = "kube-apiserver kube-controller-manager kube-scheduler kubectl helm";
-    once("kubernetes", &[PACKAGES, PROGRAMS].concat(), |dir| {
-        let hint = "micromamba cannot install Kubernetes (is micromamba on the PATH, and \
+    conda("kubernetes", PACKAGES, PROGRAMS)
+}
+
+/// The server of MinIO.
+pub(crate) fn minio() -> PathBuf {
+    conda("minio", "minio-server=2025.01.20.14.49.07", "minio").join("minio")
+}
+
+/// A directory with self-contained programs from conda-forge.
+fn conda(name: &str, packages: &str, programs: &str) -> PathBuf {
+    once(name, &[packages, programs].concat(), |dir| {
+        let hint = "micromamba cannot install a package (is micromamba on the PATH, and \
             conda-forge reachable?)";
         let work = dir.join("micromamba");
         let mut micromamba = Command::new("micromamba");
         micromamba.args(["create", "--yes", "--quiet", "--no-deps", "--override-channels"]);
         micromamba.args(["--channel", "conda-forge", "--prefix"]).arg(work.join("env"));
-        run(micromamba.arg("--root-prefix").arg(work.join("root")).args(PACKAGES.split(' ')), hint);
-        for program in PROGRAMS.split(' ') {
+        run(micromamba.arg("--root-prefix").arg(work.join("root")).args(packages.split(' ')), hint);
+        for program in programs.split(' ') {
             fs::copy(work.join("env/bin").join(program), dir.join(program)).expect(program);
         }
         fs::remove_dir_all(work).expect("the rest can be removed");

@@ -1,7 +1,7 @@
 //! Java, librdkafka and franz-go run transactional pipelines, idempotent writes, a queue and a
-//! KIP-848 group, next to an SQS FIFO queue, scheduled records, compare-and-set on the KV store and
-//! a mirror, while disks, clocks and links fail, and brokers are killed, paused, joined, drained,
-//! replaced and removed. See `docs/internals/testing.md`.
+//! KIP-848 group, next to an SQS FIFO queue, scheduled records, compare-and-set on the KV store,
+//! tiering, backups and a mirror, while disks, clocks and links fail, and brokers are killed,
+//! paused, joined, drained, replaced and removed. See `docs/internals/testing.md`.
 
 mod driver;
 mod faults;
@@ -52,7 +52,9 @@ const UNDELETED: &str = "undeleted";
 const PARTITIONS: i32 = 2;
 
 /// Few internal partitions keep the reassignments short, and frequent heartbeats the rebalances.
-const BROKER_ARGS: [&str; 7] = [
+const BROKER_ARGS: [&str; 9] = [
+    "--set=backup.interval=10s",
+    "--set=storage.retention_check_interval=2s",
     "--sqs-listen=127.0.0.1:0",
     "--kv-listen=127.0.0.1:0",
     "--set=groups.offsets_partitions=2",
@@ -106,8 +108,12 @@ fn failure_of(seed: u64) -> Option<String> {
 }
 
 async fn run(seed: u64) -> String {
-    let mut cluster = TestCluster::start_faulty(3, &BROKER_ARGS).await;
-    cluster.create(&[(INPUT, PARTITIONS), (OUTPUT, PARTITIONS)], 3).await;
+    let store = tempfile::tempdir().expect("a directory");
+    let url = format!("--set=object_store.url=file://{}", store.path().display());
+    let mut cluster = TestCluster::start_faulty(3, &[&BROKER_ARGS[..], &[&url]].concat()).await;
+    let tiered =
+        [("remote.storage.enable", "true"), ("local.retention.bytes", "0"), ("segment.ms", "2000")];
+    cluster.create_with(&[(INPUT, PARTITIONS), (OUTPUT, PARTITIONS)], 3, &tiered).await;
     let compacted =
         [("cleanup.policy", "compact"), ("segment.ms", "2000"), ("min.cleanable.dirty.ratio", "0")];
     cluster.create_with(&[(COMPACTED, PARTITIONS)], 3, &compacted).await;
@@ -157,6 +163,7 @@ async fn run(seed: u64) -> String {
     let timers = scheduled.judge(&delivered, &results);
     assert_eq!(mirror.catch_up()["topics"].as_array().map(Vec::len), Some(3));
     mirror.run(&format!("mirror verify old --source {}", cluster.bootstrap().join(",")));
+    verify_backups(&Cli(cluster.bootstrap().join(",")));
     let commits: Vec<_> = results.iter().map(|result| result.commits).collect();
     let failures: Vec<_> = results.iter().map(|result| result.failures.len()).collect();
     format!(
@@ -189,4 +196,14 @@ async fn was_compacted(admin: &Admin) -> bool {
         compactions.extend(admin.compactions(*broker).await.expect("a response"));
     }
     compactions.iter().any(|(at, it)| &*at.topic == COMPACTED && it.end > 0)
+}
+
+fn verify_backups(cli: &Cli) {
+    let backups = crate::support::cli::json(&cli.until("backup list --json", "auto-"));
+    for backup in backups.as_array().expect("a list") {
+        cli.until(
+            &format!("backup verify {}", backup["name"].as_str().expect("a name")),
+            "is intact",
+        );
+    }
 }

@@ -1,0 +1,72 @@
+//! Backups and tiered topics together with mirrors, undeletion and unsafe recovery.
+
+use std::fs;
+
+use super::{Store, TIERED, TIMEOUT};
+
+#[test]
+fn mirror_reads_and_writes_tiered_topics_and_is_restored_paused() {
+    let store = Store::new();
+    let ((_source, old), (_target, new)) = (store.start(&[]), store.start(&[]));
+    old.run(&format!("topic create t {TIERED}"));
+    old.produce("t", 0..10);
+    old.wait_until_remote("t");
+    new.run(&format!("mirror create old --source {}", old.0));
+    new.catch_up();
+    new.run("topic alter t --set remote.storage.enable=true --set local.retention.ms=1");
+    new.wait_until_remote("t");
+    new.run("backup create first --wait");
+    old.produce("t", 10..20);
+    let (_restored, restored) = store.start(&["--restore", "first"]);
+    assert!(restored.run("mirror status").contains("paused") && restored.records("t").len() == 10);
+    old.run("topic trim t --offset 5");
+    restored.run("mirror resume old");
+    restored.run("mirror promote old --yes --wait=60");
+    assert_eq!(restored.records("t"), old.records("t"));
+}
+
+#[test]
+fn deleted_topic_keeps_its_tiered_records_but_is_not_in_later_backups() {
+    let store = Store::new();
+    let (_broker, cli) = store.start(&[]);
+    cli.run(&format!("topic create t purged {TIERED}"));
+    for topic in ["t", "purged"] {
+        cli.produce(topic, 0..10);
+        cli.wait_until_remote(topic);
+    }
+    let purged = cli.topic_id("purged");
+    cli.run("topic delete t --yes");
+    cli.run("topic delete purged --purge --yes");
+    cli.run("backup create first --wait");
+    cli.fails("backup restore first --topic t", "has no topic t");
+    super::until(|| store.objects(&purged).is_empty());
+    cli.run("topic undelete t");
+    assert_eq!(cli.records("t").len(), 10);
+}
+
+#[test]
+fn unsafe_recovery_keeps_tiered_records_and_the_next_backup_has_the_new_log() {
+    let store = Store::new();
+    let (mut brokers, cli, _directory) = store.start_three(&[]);
+    cli.run(&format!("topic create tiered {TIERED}"));
+    cli.run("topic create plain");
+    for topic in ["tiered", "plain"] {
+        cli.produce(topic, 0..10);
+        cli.run(&format!("topic reassign {topic} --to 3 --wait"));
+    }
+    cli.wait_until_remote("tiered");
+    cli.run("backup create before --wait");
+    brokers.kill(3);
+    fs::remove_dir_all(brokers.data_dir(3)).expect("a directory");
+    super::until(|| cli.attempt("cluster unsafe-recover 3 --yes", "").0);
+    brokers.start(3).and_then(|()| brokers.wait_ready(3, TIMEOUT)).expect("a restart");
+    ["tiered", "plain"].iter().for_each(|it| cli.produce(it, 100..120));
+    cli.run("backup create after --wait");
+    for (topic, count) in [("tiered", 30), ("plain", 20)] {
+        cli.run(&format!("backup restore after --topic {topic} --as {topic}2"));
+        assert_eq!(cli.records(topic).len(), count);
+        assert_eq!(cli.records(&format!("{topic}2")), cli.records(topic));
+    }
+    cli.run("backup restore before --topic plain --as lost");
+    assert_eq!(cli.records("lost").len(), 10);
+}
