@@ -42,9 +42,6 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 public final class JavaLoad {
     static final long SECOND = 1_000_000_000L;
 
-    /** Load before the measured interval. */
-    private static final long RAMP_UP = SECOND;
-
     static final long TIMEOUT = 60 * SECOND;
     private static final Duration POLL = Duration.ofMillis(50);
 
@@ -59,6 +56,9 @@ public final class JavaLoad {
 
     /** Whether the consumers start when the producers have finished, and set the throughput. */
     private final boolean isBacklog;
+
+    /** Load before the measured interval. */
+    private final long rampUp;
 
     private final long duration;
     private final List<Producer> producers = new ArrayList<>();
@@ -112,6 +112,7 @@ public final class JavaLoad {
         rate = Integer.parseInt(options.get("rate"));
         isBacklog = Boolean.parseBoolean(options.get("is_backlog"));
         duration = (long) (Double.parseDouble(options.get("seconds")) * SECOND);
+        rampUp = (long) (Double.parseDouble(options.getOrDefault("ramp_up", "1")) * SECOND);
         admin = Admin.create(config);
         short replicas = Short.parseShort(options.get("replicas"));
         createTopic(admin, new NewTopic(topic, partitions, replicas));
@@ -143,7 +144,7 @@ public final class JavaLoad {
     private String load() throws InterruptedException {
         var compiler = ManagementFactory.getCompilationMXBean();
         long compiledBefore = compiler.getTotalCompilationTime();
-        begin = System.nanoTime() + RAMP_UP;
+        begin = System.nanoTime() + rampUp;
         end = begin + duration;
         if (!isBacklog) {
             consumers.forEach(Thread::start);
@@ -185,7 +186,7 @@ public final class JavaLoad {
                 ack.milliseconds(0.99),
                 endToEnd.milliseconds(0.5),
                 endToEnd.milliseconds(0.99),
-                compiledMs * 1e6 / (System.nanoTime() - begin + RAMP_UP));
+                compiledMs * 1e6 / (System.nanoTime() - begin + rampUp));
     }
 
     private void delete() throws Exception {
@@ -222,7 +223,7 @@ public final class JavaLoad {
             double interval = rate == 0 ? 0 : (double) SECOND * producers.size() / rate;
             for (long count = 0; ; count++) {
                 long now = System.nanoTime();
-                long due = rate == 0 ? now : begin - RAMP_UP + (long) (count * interval);
+                long due = rate == 0 ? now : begin - rampUp + (long) (count * interval);
                 if (Math.max(now, due) >= end) {
                     break;
                 }
