@@ -3,22 +3,19 @@
 //! A job owns all its inputs and may run at any later time, in any order with other jobs of the
 //! same log. Pass its `Done` result back to the log. A job that never runs only delays progress.
 
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fmt, io};
 
 use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::batch::Batch;
-use crate::epochs::EpochHistory;
 use crate::epochs_file::{EpochsExtension, EpochsFile};
 use crate::log_error::{LogError, LogResult};
 use crate::mutex::lock;
 use crate::planted::{PlantedBug, is_planted};
-use crate::segment::seal;
-use crate::segment::{Fence, Segment};
+use crate::segment::{Fence, Segment, seal};
 use crate::snapshots::{self, NewSnapshot, Snapshots};
 use crate::start::StartFile;
 use crate::storage::{Access, File, Storage, remove_if_there};
@@ -68,6 +65,8 @@ pub struct SyncDone {
     pub(crate) id: u64,
     /// Set if the batches were written to a [WAL](crate::wal) and the segments were not synced.
     pub(crate) in_wal: Option<InWal>,
+    /// A WAL or a group has done it.
+    pub(crate) is_shared: bool,
     pub(crate) result: LogResult<()>,
 }
 
@@ -93,7 +92,21 @@ impl SyncJob {
 
     /// Syncs. A failure is fatal and is never retried.
     pub fn run(self) -> SyncDone {
-        SyncDone { id: self.id, in_wal: None, result: self.files.run() }
+        SyncDone { id: self.id, in_wal: None, is_shared: false, result: self.files.run(None) }
+    }
+
+    /// Syncs several logs with few operations of the device. All writes begin before the first
+    /// sync, so that one commit of the file system's journal covers them all.
+    pub fn run_group<K>(jobs: Vec<(K, SyncJob)>) -> Vec<(K, SyncDone)> {
+        let sizes = Vec::from_iter(jobs.iter().map(|(_, job)| job.files.begin_sync()));
+        // The last write ends last. Its sync causes the commit, which the others then find done.
+        let done = jobs.into_iter().zip(sizes).rev().map(|((key, job), size)| {
+            let result = size.and_then(|size| job.files.run(size));
+            (key, SyncDone { id: job.id, in_wal: None, is_shared: true, result })
+        });
+        let mut done = Vec::from_iter(done);
+        done.reverse();
+        done
     }
 
     /// Whether a [WAL](crate::wal) append may replace this sync.
@@ -130,12 +143,20 @@ impl SyncJob {
             unreachable!("a WAL takes only small appends to one segment")
         };
         let in_wal = Some(InWal { segment, end_position: small.end_position, copy });
-        SyncDone { id: self.id, in_wal, result: Ok(()) }
+        SyncDone { id: self.id, in_wal, is_shared: true, result: Ok(()) }
     }
 }
 
 impl FileSync {
-    fn run(&self) -> LogResult<()> {
+    /// If there is only one segment, begins to write it, and returns the size that this covers.
+    fn begin_sync(&self) -> LogResult<Option<u64>> {
+        let [segment] = &self.segments[..] else { return Ok(None) };
+        let (size, Some(file)) = (segment.size(), segment.kept_file()) else { return Ok(None) };
+        segment.ignore_if_dropped(file.begin_sync().map_err(LogError::io(segment.path())))?;
+        Ok(Some(size))
+    }
+
+    fn run(&self, written_size: Option<u64>) -> LogResult<()> {
         assert!(self.segments.is_sorted_by_key(|it| it.base()), "older segments are synced first");
         if let Some((file, extension)) = &self.epochs {
             file.extend(extension).map_err(LogError::io(file.path()))?;
@@ -146,9 +167,10 @@ impl FileSync {
             storage.sync_dir(dir).map_err(LogError::io(dir))?;
         }
         for segment in &self.segments {
-            let mut synced = match &self.descriptor {
-                Some(descriptor) => segment.sync_through(&**descriptor),
-                None => segment.sync(),
+            let mut synced = match (&self.descriptor, written_size) {
+                (Some(descriptor), _) => segment.sync_through(&**descriptor),
+                (None, Some(size)) => segment.sync_written(size),
+                (None, None) => segment.sync(),
             };
             if is_planted(PlantedBug::SyncRetried) {
                 synced = synced.or_else(|_| segment.sync());
@@ -169,6 +191,11 @@ impl fmt::Debug for SyncJob {
 }
 
 impl BackgroundDone {
+    /// See [`BackgroundJob::is_scrub`].
+    pub fn is_scrub(&self) -> bool {
+        self.kind == WorkKind::Scrub
+    }
+
     /// Whether it was asked for by [`Log::want_segment_sync`](crate::Log::want_segment_sync).
     pub fn is_segment_sync(&self) -> bool {
         self.kind == WorkKind::SegmentSync
@@ -192,6 +219,8 @@ pub struct BackgroundJob(pub(crate) Work);
 #[must_use]
 pub struct BackgroundDone {
     pub(crate) kind: WorkKind,
+    /// The remainder of a scrub.
+    pub(crate) rest: Option<Box<seal::Scrub>>,
     pub(crate) result: LogResult<()>,
 }
 
@@ -210,14 +239,8 @@ pub(crate) enum Work {
     Seal { segment: Arc<Segment>, size: u64, is_sealed: bool, fence: Arc<Fence>, generation: u64 },
     /// Verify a segment up to `end`, then evict that range from the page cache.
     Evict { segment: Arc<Segment>, size: u64, end: u64, fence: Arc<Fence>, generation: u64 },
-    /// Check every batch of a segment up to `size`.
-    Scrub {
-        segment: Arc<Segment>,
-        size: u64,
-        epochs: Arc<EpochHistory>,
-        fence: Arc<Fence>,
-        generation: u64,
-    },
+    /// Check the next part of a segment.
+    Scrub(Box<seal::Scrub>),
     /// Install a producer snapshot.
     Snapshot { snapshots: Arc<Snapshots>, new: NewSnapshot },
     /// Persist the log start offset and the producer state before it, then remove the older files.
@@ -271,20 +294,25 @@ impl Work {
             Self::Prepare { segment, .. }
             | Self::StoreIndex { segment, .. }
             | Self::Seal { segment, .. }
-            | Self::Evict { segment, .. }
-            | Self::Scrub { segment, .. } => Some(segment),
+            | Self::Evict { segment, .. } => Some(segment),
+            Self::Scrub(scrub) => Some(&scrub.segment),
             Self::SegmentSync(_) | Self::Snapshot { .. } | Self::Remove { .. } => None,
         }
     }
 }
 
 impl BackgroundJob {
+    /// Whether it is a step of a [scrub](crate::Log::scrub_next), which may be delayed at will.
+    pub fn is_scrub(&self) -> bool {
+        self.0.kind() == WorkKind::Scrub
+    }
+
     /// Does the work.
     pub fn run(self) -> BackgroundDone {
-        let kind = self.0.kind();
+        let (kind, mut rest) = (self.0.kind(), None);
         let segment = self.0.segment().cloned();
         let result = match self.0 {
-            Work::SegmentSync(files) => files.run(),
+            Work::SegmentSync(files) => files.run(None),
             Work::Prepare { segment, target } => {
                 segment.prepare(target).map_err(LogError::io(segment.path()))
             }
@@ -295,9 +323,7 @@ impl BackgroundJob {
                 seal::check_ahead(&segment, size, end, &fence, generation)
                     .and_then(|()| segment.evict(end).map_err(LogError::io(segment.path())))
             }
-            Work::Scrub { segment, size, epochs, fence, generation } => {
-                seal::scrub(&segment, size, &epochs, &fence, generation)
-            }
+            Work::Scrub(mut scrub) => scrub.step().map(|has_more| rest = has_more.then_some(scrub)),
             Work::Seal { segment, size, is_sealed, fence, generation } => {
                 seal::seal(&segment, size, is_sealed, &fence, generation)
             }
@@ -318,7 +344,7 @@ impl BackgroundJob {
             Some(segment) => segment.ignore_if_dropped(result),
             None => result,
         };
-        BackgroundDone { kind, result }
+        BackgroundDone { kind, result, rest }
     }
 }
 

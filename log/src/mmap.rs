@@ -1,5 +1,5 @@
 //! The workspace's only `unsafe` system calls: read-only file mappings, file leases, huge pages,
-//! and one allocator setting.
+//! writeback, and one allocator setting.
 #![expect(unsafe_code, reason = "mapping a file is unsafe by nature; all of it is in this module")]
 
 use std::ops::Range;
@@ -269,6 +269,13 @@ pub(crate) fn is_sole_user(file: &fs::File) -> io::Result<bool> {
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(false),
         Err(error) => Err(error),
     }
+}
+
+/// Begins to write a file's dirty pages. The next sync reports the errors of those writes, and does
+/// all the work if this call is not supported.
+pub(crate) fn start_writeback(file: &fs::File) {
+    // SAFETY: the descriptor is open, and the call does not access this process's memory.
+    unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
 }
 
 #[cfg(test)]

@@ -329,6 +329,7 @@ impl File for OsFile {
     fn write_at(&self, parts: &[IoSlice<'_>], position: u64) -> io::Result<()> {
         let size: u64 = parts.iter().map(|part| part.len() as u64).sum();
         let end = position.checked_add(size).ok_or_else(|| invalid("write beyond 2^64"))?;
+        WRITTEN_SIZE.fetch_add(size, Ordering::Relaxed);
         self.write_up_to(end, || {
             let mut position = position;
             for some in parts.chunks(PARTS_PER_WRITE) {
@@ -344,6 +345,7 @@ impl File for OsFile {
         self.refuse_if_failed()?;
         let is_inside = position.saturating_add(bytes.len() as u64) <= self.size();
         if is_inside && self.note(self.direct.try_write(&self.file, bytes, position))? {
+            WRITTEN_SIZE.fetch_add(bytes.len() as u64, Ordering::Relaxed);
             return Ok(());
         }
         self.write_at(&[IoSlice::new(bytes)], position)
@@ -364,6 +366,11 @@ impl File for OsFile {
             return Err(invalid("a range that ends before it starts"));
         }
         self.write_up_to(range.end, || write_zeros(&self.file, range))
+    }
+
+    fn begin_sync(&self) -> io::Result<()> {
+        mmap::start_writeback(&self.file);
+        Ok(())
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -451,6 +458,13 @@ impl File for OsFile {
             tracing::trace!(%error, "cannot release a file's unused disk space");
         }
     }
+}
+
+static WRITTEN_SIZE: AtomicU64 = AtomicU64::new(0);
+
+/// The bytes that this process has written through [`OsStorage`], without preallocation.
+pub fn written_size() -> u64 {
+    WRITTEN_SIZE.load(Ordering::Relaxed)
 }
 
 fn overwrites_in_place(file: &fs::File) -> bool {

@@ -566,6 +566,17 @@ impl Segment {
         self.note_sync(|| result)
     }
 
+    /// Syncs the first `size` bytes, which are written to the file. Later batches stay buffered.
+    pub(crate) fn sync_written(&self, size: u64) -> io::Result<()> {
+        let Some(file) = self.kept_file() else { return self.sync() };
+        self.note_sync(|| {
+            file.sync_written()?;
+            // The segment may have been synced or truncated since.
+            self.synced_size.fetch_max(size.min(self.size()), Ordering::Relaxed);
+            Ok(())
+        })
+    }
+
     fn sync_file(&self, file: &dyn File) -> io::Result<()> {
         self.note_sync(|| {
             let size = self.size();

@@ -209,6 +209,14 @@ pub trait File: fmt::Debug + Send + Sync {
         self.write_at(&[IoSlice::new(bytes)], position)
     }
 
+    /// Begins to write the file's dirty pages to the device, and does not wait for that. A hint.
+    ///
+    /// # Errors
+    /// As [`File::sync`].
+    fn begin_sync(&self) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Writes actual zeros (not a hole) over the range, extending the file if necessary. Used to
     /// preallocate space and to erase truncated bytes. Not durable before [`File::sync`].
     ///

@@ -383,6 +383,20 @@ impl LogView {
         }
     }
 
+    /// As [`LogView::load`], with one small read at a time, so that no sync waits long behind it.
+    pub fn load_in_background(&self, from: u64, max_size: usize) {
+        const STEP: usize = 256 << 10;
+        for (segment, range) in file_ranges(&self.shared.segments(), from, max_size) {
+            let Ok(file) = segment.file() else { continue };
+            for step in range.clone().step_by(STEP).map(|at| at..range.end.min(at + STEP as u64)) {
+                file.prefetch(step.clone());
+                // The last call reports an error.
+                let _ = file.load(step);
+            }
+        }
+        self.load(from, max_size);
+    }
+
     fn load_ranges(&self, from: u64, max_size: usize) {
         for (segment, range) in file_ranges(&self.shared.segments(), from, max_size) {
             if let Err(error) = segment.file().and_then(|file| file.load(range)) {

@@ -93,10 +93,11 @@ pub(crate) enum Preallocation {
     Reserve,
 }
 
-/// `sync_size` is the average size of the log's recent syncs, and `used_wal` is about the last one.
-pub(crate) fn preallocation(has_wal: bool, used_wal: bool, sync_size: u64) -> Preallocation {
+/// `sync_size` is the average size of the log's recent syncs, and `shares_syncs` is about the last
+/// one.
+pub(crate) fn preallocation(has_wal: bool, shares_syncs: bool, sync_size: u64) -> Preallocation {
     let bulk_size = if has_wal { BULK_SYNC_SIZE } else { BULK_SYNC_SIZE_WITHOUT_WAL };
-    match (used_wal, sync_size < bulk_size) {
+    match (shares_syncs, sync_size < bulk_size) {
         (true, _) => Preallocation::Reserve,
         (false, true) => Preallocation::ZeroFill,
         (false, false) => Preallocation::None,

@@ -50,10 +50,10 @@ impl Log {
         for (part, file) in parts.iter().zip(&files) {
             let batches = &batches[part.batches.clone()];
             let ahead = std::mem::take(&mut staged_size);
-            // A log that syncs its own files would have to write the buffer at once.
-            let uses_wal =
-                self.maintenance.used_wal && part.size <= self.config.carry_max_size.into();
-            let written = if uses_wal && ahead == 0 && file.can_buffer() {
+            // A log that syncs alone would have to write the buffer at once.
+            let is_buffered =
+                self.maintenance.shares_syncs && part.size <= self.config.carry_max_size.into();
+            let written = if is_buffered && ahead == 0 && file.can_buffer() {
                 part.segment.buffer(file, batches, self.maintenance.allocation_step())
             } else {
                 part.segment.write(file, batches, ahead)

@@ -11,6 +11,7 @@ use crate::log::syncing::Covered;
 use crate::log::{Loan, Log};
 use crate::log_error::{LogError, LogResult};
 use crate::mutex::lock_for_sync;
+use crate::segment::seal::Scrub;
 use crate::segment::{PREPARE_UNIT, Segment, seal};
 use crate::snapshots::{self, NewSnapshot};
 use crate::write_policy::{self, Preallocation};
@@ -28,7 +29,7 @@ pub(crate) struct Maintenance {
     removing_count: usize,
     /// The log start offset that a removal has to store.
     pub(crate) start: u64,
-    scrub: Option<Arc<Segment>>,
+    scrub: Option<Box<Scrub>>,
     /// Base offset of the segment that was scrubbed last.
     scrubbed: Option<u64>,
     /// How far ahead of the writer space is prepared, bytes.
@@ -36,7 +37,7 @@ pub(crate) struct Maintenance {
     prepared_since_tick: bool,
     /// Bytes appended since a sync was polled. `sync_size` is the moving average per sync.
     unsynced_size: u64,
-    sync_size: u64,
+    pub(crate) sync_size: u64,
     /// The time at the last tick.
     now_ms: u64,
     /// Base offset of the active segment, and the time at the tick that first saw batches in it.
@@ -52,8 +53,8 @@ pub(crate) struct Maintenance {
     snapshot_since_tick: bool,
     /// See [`Log::set_has_readers`].
     has_readers: bool,
-    /// The last sync was done by the WAL.
-    pub(crate) used_wal: bool,
+    /// The last sync was shared with other logs, in the WAL or in a group.
+    pub(crate) shares_syncs: bool,
     segment_sync_wanted: bool,
     /// End offset and coverage of the segment sync in flight. Cleared by a truncation.
     segment_sync: Option<(u64, Covered)>,
@@ -84,7 +85,7 @@ impl Default for Maintenance {
             snapshot_wanted: false,
             snapshot_since_tick: false,
             has_readers: true,
-            used_wal: false,
+            shares_syncs: false,
             segment_sync_wanted: false,
             segment_sync: None,
         }
@@ -116,7 +117,13 @@ impl Maintenance {
 
     /// Updates the average sync size when a sync starts.
     pub(crate) fn note_sync(&mut self) {
-        self.sync_size = (3 * self.sync_size + std::mem::take(&mut self.unsynced_size)) / 4;
+        self.sync_size = 3 * self.sync_size / 4;
+        self.note_extension();
+    }
+
+    /// Counts the new bytes as a part of the last sync.
+    pub(crate) fn note_extension(&mut self) {
+        self.sync_size += std::mem::take(&mut self.unsynced_size) / 4;
     }
 
     /// Discards the pending segment sync, whose end offset a truncation has invalidated.
@@ -128,7 +135,7 @@ impl Maintenance {
     /// An append reserved space; `late` if the background had not prepared it in time.
     pub(crate) fn note_reserve(&mut self, late: bool, config: &LogConfig) {
         self.prepared_since_tick |= late;
-        if late && self.used_wal {
+        if late && self.shares_syncs {
             self.double_step(config);
         }
     }
@@ -199,6 +206,7 @@ impl Log {
         if let Some(at) = at {
             self.maintenance.in_flight.swap_remove(at);
         }
+        self.maintenance.scrub = self.maintenance.scrub.take().or(done.rest);
         match done.result {
             // Ignore a segment sync if a failed truncation has left the log inconsistent.
             Ok(()) if done.kind == WorkKind::SegmentSync && !self.poisoned => {
@@ -320,7 +328,9 @@ impl Log {
             filled().find(|segment| self.maintenance.scrubbed.is_none_or(|b| segment.base() > b));
         let next = next.or_else(|| filled().next()).cloned();
         self.maintenance.scrubbed = next.as_ref().map(|segment| segment.base());
-        self.maintenance.scrub = next;
+        let (fence, generation) = (&self.fence, self.maintenance.generation);
+        self.maintenance.scrub = next
+            .map(|it| Box::new(Scrub::new(it, self.shared.epochs(), fence.clone(), generation)));
         self.maintenance.scrub.is_some()
     }
 
@@ -370,14 +380,7 @@ impl Log {
         if !self.maintenance.is_idle(WorkKind::Scrub) {
             return None;
         }
-        let segment = self.maintenance.scrub.take()?;
-        Some(Work::Scrub {
-            size: segment.size(),
-            segment,
-            epochs: self.shared.epochs(),
-            fence: self.fence.clone(),
-            generation: self.maintenance.generation,
-        })
+        self.maintenance.scrub.take().map(Work::Scrub)
     }
 
     /// Whether the removal of dropped segments is unfinished. On a full disk it is tried again
@@ -426,7 +429,7 @@ impl Log {
         let maintenance = &mut self.maintenance;
         let has_wal = self.config.carry_max_size > 0;
         let preallocation =
-            write_policy::preallocation(has_wal, maintenance.used_wal, maintenance.sync_size);
+            write_policy::preallocation(has_wal, maintenance.shares_syncs, maintenance.sync_size);
         if size == 0
             || preallocation != Preallocation::ZeroFill
             || maintenance.short

@@ -39,7 +39,7 @@ impl Log {
         if self.poisoned || !is_idle || self.durable_end == self.end() {
             return None;
         }
-        Some(self.begin_sync())
+        Some(self.begin_sync(self.durable_end))
     }
 
     /// Returns an additional sync job for the batches appended since those in flight. On a slow
@@ -48,18 +48,59 @@ impl Log {
     /// The kernel reports a lost write once for each descriptor, and not to one that is opened
     /// after that. So the job has its own descriptor, and counts only after all earlier jobs.
     pub fn poll_overlapping_sync(&mut self) -> Option<SyncJob> {
-        let is_simple = self.rolled.is_empty()
-            && self.stored_epoch_count == self.epochs.entries().len()
-            && self.durable_dir_changes == self.dir_changes
-            && !self.active.is_open_until_synced();
-        let has_capacity = (1..MOST_SYNCS).contains(&self.syncs.len());
-        if self.poisoned || !is_simple || !has_capacity || self.unsynced.size() == 0 {
+        let is_simple = self.stored_epoch_count == self.epochs.entries().len()
+            && self.durable_dir_changes == self.dir_changes;
+        if !is_simple || !self.can_follow_sync() || self.syncs.len() >= MOST_SYNCS {
             return None;
         }
         let descriptor = self.storage.open_file(self.active.path(), Access::ReadWrite).ok()?;
-        let mut job = self.begin_sync().without_wal();
+        let mut job = self.begin_sync(self.durable_end).without_wal();
         job.files.descriptor = Some(descriptor);
         Some(job)
+    }
+
+    /// Returns an additional job for the WAL, if the `count` jobs that the WAL has of this log are
+    /// all that are in flight. Recovery takes an entry as proof that all before it is durable.
+    pub fn poll_overlapping_append(&mut self, count: usize) -> Option<SyncJob> {
+        let from = self.syncs.last().filter(|_| self.syncs.len() == count)?.end;
+        (self.can_follow_sync() && self.unsynced.is_kept()).then(|| self.begin_sync(from))
+    }
+
+    /// Makes a job that has not begun cover the batches appended since it was polled, which would
+    /// otherwise wait for another sync. A job for the WAL stays within the WAL's size limit.
+    pub fn extend_sync(&mut self, job: &mut SyncJob) {
+        let (end, size) = (self.end(), job.size + self.unsynced.size());
+        let is_small = self.unsynced.is_kept() && size <= self.config.carry_max_size as usize;
+        if !self.can_follow_sync() || job.small.is_some() && !is_small {
+            return;
+        }
+        let (files, covered) = self.file_sync();
+        let Some(sync) = self.syncs.last_mut().filter(|it| it.id == job.id) else { return };
+        let added = std::mem::replace(&mut self.unsynced, Unsynced::from(end));
+        if let Some(small) = &mut job.small {
+            let added = added.into_small(job.end, self.active.size());
+            let Some(added) = added else { unreachable!("the batches follow the job") };
+            small.batches.extend(added.batches);
+            (small.size, small.end_position) = (size, added.end_position);
+        }
+        job.files = FileSync { descriptor: job.files.descriptor.take(), ..files };
+        (job.end, job.size, sync.end, sync.covered) = (end, size, end, covered);
+        self.maintenance.note_extension();
+    }
+
+    /// Whether new batches directly follow the last job in flight, in the same open segment.
+    fn can_follow_sync(&self) -> bool {
+        let is_followed = |it: &SyncInFlight| !it.is_cancelled && self.unsynced.begins_at(it.end);
+        !self.poisoned
+            && self.syncs.last().is_some_and(is_followed)
+            && self.rolled.is_empty()
+            && !self.sync_before_append
+            && !self.active.is_open_until_synced()
+    }
+
+    /// The average size of the recent syncs, in bytes.
+    pub fn average_sync_size(&self) -> u64 {
+        self.maintenance.sync_size
     }
 
     /// Whether a sync job is in flight.
@@ -72,7 +113,8 @@ impl Log {
         self.syncs.iter_mut().for_each(|sync| sync.is_cancelled = true);
     }
 
-    fn begin_sync(&mut self) -> SyncJob {
+    /// The job may use the WAL only if its batches start at `from`.
+    fn begin_sync(&mut self, from: u64) -> SyncJob {
         assert!(!self.poisoned, "sync of a poisoned log");
         assert!(self.segment_synced_end < self.end(), "nothing to sync");
         let id = self.next_sync_id;
@@ -85,7 +127,7 @@ impl Log {
             && !self.sync_before_append
             && !self.active.is_open_until_synced();
         let size = unsynced.size();
-        let small = unsynced.into_small(self.durable_end, self.active.size()).filter(|_| is_simple);
+        let small = unsynced.into_small(from, self.active.size()).filter(|_| is_simple);
         self.syncs.push(SyncInFlight { id, end, covered, is_cancelled: false, via_wal: None });
         SyncJob { id, end, size, files, small }
     }
@@ -150,7 +192,10 @@ impl Log {
             _ => done.result,
         };
         match &result {
-            Ok(()) => self.syncs[at].via_wal = Some(via_wal),
+            Ok(()) => {
+                self.syncs[at].via_wal = Some(via_wal);
+                self.maintenance.shares_syncs = done.is_shared;
+            }
             Err(error) => {
                 // Resource exhaustion is found before anything is synced: the next job covers the
                 // same.
@@ -178,7 +223,6 @@ impl Log {
         }
         assert!(sync.end >= self.durable_end && sync.end <= self.end(), "sync end out of range");
         self.durable_end = sync.end;
-        self.maintenance.used_wal = via_wal;
         if via_wal {
             self.wal_end = sync.end;
         } else {
@@ -203,7 +247,7 @@ impl Log {
         }
         self.cancel_syncs();
         let in_flight = std::mem::take(&mut self.syncs);
-        let job = self.begin_sync();
+        let job = self.begin_sync(self.durable_end);
         let synced = self.handle_synced(job.run());
         self.syncs = in_flight;
         synced?;

@@ -34,6 +34,15 @@ impl Unsynced {
         self.size
     }
 
+    /// Whether there are batches, and the first has this offset.
+    pub(crate) fn begins_at(&self, offset: u64) -> bool {
+        self.size > 0 && self.base == offset
+    }
+
+    pub(crate) fn is_kept(&self) -> bool {
+        self.batches.is_some()
+    }
+
     pub(crate) fn check(&self, durable_end: u64, log_end: u64) {
         assert!(self.base >= durable_end, "unsynced range starts below the durable end");
         assert_eq!(self.size == 0, self.base == log_end, "unsynced size does not match the range");
@@ -43,10 +52,10 @@ impl Unsynced {
         assert_eq!((first, end), (self.base, log_end), "unsynced batches do not match the range");
     }
 
-    /// Converts the batches into a WAL append, if they were kept and start at the durable end.
-    pub(crate) fn into_small(self, durable_end: u64, end_position: u64) -> Option<SmallAppend> {
+    /// Converts the batches into a WAL append, if they were kept and start at `from`.
+    pub(crate) fn into_small(self, from: u64, end_position: u64) -> Option<SmallAppend> {
         let Unsynced { base, size, batches } = self;
-        let batches = batches.filter(|batches| base == durable_end && !batches.is_empty())?;
+        let batches = batches.filter(|batches| base == from && !batches.is_empty())?;
         let (is_sole, needs_two_copies) = (false, false);
         Some(SmallAppend { base, batches, size, end_position, is_sole, needs_two_copies })
     }

@@ -66,6 +66,11 @@ impl BufferedFile {
         Ok(())
     }
 
+    /// Syncs without the batches that were buffered since the last write.
+    pub(crate) fn sync_written(&self) -> io::Result<()> {
+        self.file.sync()
+    }
+
     fn buffered(&self, range: &Range<u64>) -> Option<(u64, Vec<Bytes>)> {
         lock(&self.buffer).parts(range)
     }
@@ -110,6 +115,11 @@ impl File for BufferedFile {
 
     fn allocate(&self, range: Range<u64>) -> io::Result<()> {
         self.file.allocate(range)
+    }
+
+    fn begin_sync(&self) -> io::Result<()> {
+        self.flush()?;
+        self.file.begin_sync()
     }
 
     /// Unlike other syncs, this can fail with a full disk, because it writes the buffer first.

@@ -5,6 +5,7 @@
 
 use std::io;
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crc_fast::{CrcAlgorithm, Digest};
@@ -14,8 +15,7 @@ use crate::epochs::EpochHistory;
 use crate::index_block::{Footer, IndexEntry};
 use crate::log_error::{Corruption, LogError, LogResult};
 use crate::mutex::lock;
-use crate::segment::Fence;
-use crate::segment::{PREPARE_UNIT, Segment};
+use crate::segment::{Fence, PREPARE_UNIT, Segment};
 use crate::walk::{Frame, Walker};
 
 /// Walks the batches of the segment's first `size` bytes and writes its index file again; with the
@@ -56,25 +56,51 @@ pub(crate) fn seal(
     Ok(())
 }
 
-/// Checks every batch of a segment's first `size` bytes, and changes nothing. Finds no fault if the
-/// log was truncated since `generation`, or the segment is gone by now.
-///
-/// # Errors
-/// [`LogError::Corrupt`] if a batch is corrupt or cannot be read.
-pub(crate) fn scrub(
-    segment: &Segment,
+/// A check of all batches that a segment had at its beginning, in steps. It changes nothing.
+#[derive(Debug)]
+pub(crate) struct Scrub {
+    pub(crate) segment: Arc<Segment>,
     size: u64,
-    epochs: &EpochHistory,
-    fence: &Fence,
+    checked: Checked,
+    epochs: Arc<EpochHistory>,
+    fence: Arc<Fence>,
     generation: u64,
-) -> LogResult<()> {
-    let checked = check(segment, size, u64::MAX, Some(epochs));
-    if *lock(fence) != generation {
-        return Ok(());
+}
+
+impl Scrub {
+    const STEP_SIZE: u64 = 4 << 20;
+
+    pub(crate) fn new(
+        segment: Arc<Segment>,
+        epochs: Arc<EpochHistory>,
+        fence: Arc<Fence>,
+        generation: u64,
+    ) -> Scrub {
+        Scrub {
+            size: segment.size(),
+            checked: Checked::new(&segment),
+            segment,
+            epochs,
+            fence,
+            generation,
+        }
     }
-    match checked {
-        Err(LogError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => Ok(()),
-        checked => checked,
+
+    /// Returns whether batches are left. It ends without a fault if the log was truncated since
+    /// `generation`, or the segment is gone by now.
+    ///
+    /// # Errors
+    /// [`LogError::Corrupt`] if a batch is corrupt or cannot be read.
+    pub(crate) fn step(&mut self) -> LogResult<bool> {
+        let Scrub { segment, size, checked, epochs, fence, generation } = self;
+        let until = (checked.position + Self::STEP_SIZE).min(*size);
+        match checked.extend(segment, *size, until, u64::MAX, Some(epochs), &mut Vec::new()) {
+            _ if *lock(fence) != *generation => Ok(false),
+            Err(LogError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
+                Ok(false)
+            }
+            result => result.map(|()| checked.position < *size),
+        }
     }
 }
 
@@ -83,7 +109,8 @@ pub(crate) fn scrub(
 /// # Errors
 /// [`LogError::Corrupt`] from the first corrupt batch on.
 pub(crate) fn verify(segment: &Segment) -> LogResult<()> {
-    check(segment, segment.size(), u64::MAX, None)
+    let size = segment.size();
+    Checked::new(segment).extend(segment, size, size, u64::MAX, None, &mut Vec::new())
 }
 
 /// Base offset of the first corrupt batch that overlaps `range` or makes it unreachable.
@@ -167,16 +194,6 @@ fn check_on(
     let (mut entries, mut checked) = known.unwrap_or_else(|| (Vec::new(), Checked::new(segment)));
     checked.extend(segment, size, size, segment.found_size(), None, &mut entries)?;
     Ok((checked, entries))
-}
-
-/// Walks the first `size` bytes, and reads the batches that begin before `read_end` whole.
-fn check(
-    segment: &Segment,
-    size: u64,
-    read_end: u64,
-    epochs: Option<&EpochHistory>,
-) -> LogResult<()> {
-    Checked::new(segment).extend(segment, size, size, read_end, epochs, &mut Vec::new())
 }
 
 impl Checked {

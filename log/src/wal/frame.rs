@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! header   0  8  "SYNODCAR"            frame   0  4  "SCF1"
-//!          8  4  format, now 2                 4  4  CRC-32 of the rest of the frame
+//!          8  4  format, 2 or 3                4  4  CRC-32 of the rest of the frame
 //!         12  4  0                             8 36  summary: see below
 //!         16  8  salt                         44     directory: one line per entry
 //!         24  8  generation                          batches, entry by entry
@@ -17,7 +17,8 @@
 //!          4  4  CRC-32 of the frame before   20  1  kind: 1 batches, 2 invalidation
 //!          8  8  number                       21  8  base offset
 //!         16  8  floor                        29  8  end offset
-//!         24  4  copies, 1 or 2               37  4  size of the batches
+//!         24  2  copies, 1 or 2               37  4  size of the batches
+//!         26  2  frames in flight before this one
 //!         28  4  lines of the directory
 //!         32  4  CRC-32 of the above and the directory
 //! ```
@@ -31,6 +32,8 @@
 //! A frame that is written once may be followed by its [parity](super::parity), and a large frame
 //! by zeros [up to the end of its block](padded_end). No field says so: a reader skips them like
 //! any other bytes between two frames.
+//!
+//! Only in format 3 may a frame be written while others are in flight. It then begins a block.
 
 use std::ops::{Deref, Range};
 
@@ -41,8 +44,10 @@ use crate::journal::{take, take_key, take_u32, take_u64};
 use crate::key::PartitionKey;
 use crate::write_policy::BLOCK_SIZE;
 
-/// The format that this build writes, and the newest that it reads.
-pub(super) const FORMAT: u32 = 2;
+/// The newest format that this build reads.
+pub(super) const FORMAT: u32 = 3;
+/// The format without overlapping frames, which all releases read.
+const SERIAL_FORMAT: u32 = 2;
 /// The unit that a device writes atomically.
 pub(super) const SECTOR_SIZE: usize = 512;
 /// Where the first frame begins.
@@ -94,10 +99,10 @@ pub(super) enum HeaderFound {
 
 impl Header {
     /// Encodes both copies.
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(super) fn encode(&self, may_overlap: bool) -> Vec<u8> {
         let mut copy = Vec::with_capacity(2 * SECTOR_SIZE);
         copy.extend_from_slice(MAGIC);
-        copy.extend_from_slice(&FORMAT.to_le_bytes());
+        copy.put_u32_le(if may_overlap { FORMAT } else { SERIAL_FORMAT });
         copy.extend_from_slice(&[0; 4]);
         copy.extend_from_slice(&self.seal.salt.to_le_bytes());
         copy.extend_from_slice(&self.seal.generation.to_le_bytes());
@@ -131,7 +136,7 @@ fn read_format(mut copy: &[u8]) -> Option<u32> {
 }
 
 fn read_header(copy: &[u8]) -> Option<Header> {
-    if read_format(copy)? != FORMAT {
+    if !(SERIAL_FORMAT..=FORMAT).contains(&read_format(copy)?) {
         return None;
     }
     let mut fields = copy.get(16..)?;
@@ -213,6 +218,8 @@ pub(super) struct Summary {
     pub(super) sequence: u64,
     /// Number of the oldest frame that was still needed when this one was written.
     pub(super) floor: u64,
+    /// All frames with lower numbers were synced when this one was written.
+    pub(super) synced: u64,
     copies: usize,
     pub(super) lines: Vec<Line>,
 }
@@ -238,7 +245,8 @@ impl Summary {
         let size = take_u32(&mut fields)? as usize;
         let (previous, sequence) = (take_u32(&mut fields)?, take_u64(&mut fields)?);
         let floor = take_u64(&mut fields)?;
-        let copies = take_u32(&mut fields)? as usize;
+        let copies = u16::from_le_bytes(take(&mut fields)?).into();
+        let synced = sequence.checked_sub(u16::from_le_bytes(take(&mut fields)?).into())?;
         let count = take_u32(&mut fields)? as usize;
         let crc = take_u32(&mut fields)?;
         if size > MAX_BATCHES_SIZE || count > MAX_ENTRY_COUNT || !(1..=2).contains(&copies) {
@@ -251,7 +259,7 @@ impl Summary {
         let mut rest = &directory[..];
         let lines: Option<Vec<Line>> = (0..count).map(|_| Line::decode(&mut rest)).collect();
         let lines = lines.filter(|it| it.iter().map(Line::size).sum::<usize>() == size)?;
-        Some(Summary { size, previous, sequence, floor, copies, lines })
+        Some(Summary { size, previous, sequence, floor, synced, copies, lines })
     }
 
     /// Reads the leading summary of a frame that starts at `at`.
@@ -397,7 +405,8 @@ pub(super) fn encode_frame(
     fields.put_u32_le(link.previous);
     fields.put_u64_le(link.sequence);
     fields.put_u64_le(link.floor);
-    fields.put_u32_le(link.copies as u32);
+    fields.put_u16_le(link.copies as u16);
+    fields.put_u16_le(link.in_flight as u16);
     fields.put_u32_le(lines.len() as u32);
     summary_crc.put_u32_le(seal.checksum([checked, directory]));
 
@@ -435,4 +444,6 @@ pub(super) struct Link {
     pub(super) floor: u64,
     /// Number of copies: 2 if one corrupt sector must not look like a torn write.
     pub(super) copies: usize,
+    /// Number of earlier frames that are not known to be synced.
+    pub(super) in_flight: usize,
 }

@@ -29,6 +29,7 @@ pub struct FrameFound {
     pub batches: Vec<(PartitionKey, Range<u64>)>,
     sequence: u64,
     floor: u64,
+    synced: u64,
 }
 
 /// Lists the headers and frames in a WAL directory, up to the first corrupt frame of each file.
@@ -53,9 +54,8 @@ pub fn frames(storage: &dyn Storage, dir: &Path) -> io::Result<Vec<FrameFound>> 
         }
         let floor = found.iter().map(|it| it.floor).max().unwrap_or(0);
         found.iter_mut().filter(|it| it.sequence < floor).for_each(|it| it.batches.clear());
-        if let Some(last) = found.last_mut() {
-            last.is_last = true;
-        }
+        let unproven = found.last().map_or(0, |it| it.sequence - it.synced + 1);
+        found.iter_mut().rev().take(unproven as usize).for_each(|it| it.is_last = true);
         all.append(&mut found);
     }
     Ok(all)
@@ -74,6 +74,7 @@ fn header(path: &Path, bytes: &[u8]) -> Option<FrameFound> {
         batches: Vec::new(),
         sequence: 0,
         floor: 0,
+        synced: 0,
     })
 }
 
@@ -100,11 +101,24 @@ fn scan(path: &Path, bytes: &[u8], seal: Seal, found: &mut Vec<FrameFound>) {
                 }
             }
         }
-        let Summary { sequence, floor, .. } = frame.summary;
+        let Summary { sequence, floor, synced, .. } = frame.summary;
         let has_parity = bytes.get(at..end + BLOCK_SIZE).is_some_and(parity::is_intact);
         let (path, is_last) = (path.to_owned(), false);
-        found.push(FrameFound { path, copies, has_parity, is_last, batches, sequence, floor });
+        found.push(FrameFound {
+            path,
+            copies,
+            has_parity,
+            is_last,
+            batches,
+            sequence,
+            floor,
+            synced,
+        });
         let end = if has_parity { end + BLOCK_SIZE } else { end };
         at = padded_end(at as u64..end as u64, &frame.summary.lines) as usize;
+        let block = at.next_multiple_of(BLOCK_SIZE);
+        if Summary::in_front(bytes, block, seal).is_some_and(|it| it.sequence == sequence + 1) {
+            at = block;
+        }
     }
 }

@@ -1,13 +1,14 @@
 //! WAL recovery: distinguishes valid frames, unacknowledged torn writes and lost frames.
 //!
-//! Writing and syncing alternate, one frame at a time, so an intact frame proves that every frame
-//! before it was synced, also those of the file before. From that follow the rules:
+//! An intact frame proves that all frames before it were synced, except for the few that it counts
+//! as in flight. Frames are acknowledged in order. From that follow the rules:
 //!
 //! * Bytes after the last intact frame are an unacknowledged torn write or left over from an
 //!   earlier use of the file, and are ignored. A frame that must not be lost this way is written
 //!   twice, or with parity.
 //! * Frames below the floor of any intact frame are ignored, even if they are corrupt.
-//! * A corrupt frame before an intact one was acknowledged. If one of its summaries is intact, the
+//! * A missing frame that no intact one proves synced is a torn write too, and so ends the WAL.
+//! * Any other corrupt frame was acknowledged. If one of its summaries is intact, the
 //!   logs of its partitions are checked for the batches. Otherwise the file is rejected.
 
 use std::collections::BTreeMap;
@@ -155,6 +156,11 @@ impl Scan<'_> {
                 continue;
             }
             if found > sequence {
+                let synced = self.synced_end(position, &frame.summary);
+                if synced < found {
+                    self.lose(position, sequence..synced);
+                    return Ok(());
+                }
                 self.lose(position, sequence..found);
             } else if frame.summary.previous != previous {
                 return Err(self.corrupted("a frame does not follow the previous one"));
@@ -178,6 +184,21 @@ impl Scan<'_> {
             Some(_) => Ok(()),
             None => self.refuse_if_cut(sequence),
         }
+    }
+
+    /// The number up to which the frames before the one at `position` are proven to be synced.
+    fn synced_end(&self, position: usize, summary: &Summary) -> u64 {
+        if self.next.is_some() {
+            return summary.sequence;
+        }
+        let (bytes, mut synced) = (&self.file.bytes, summary.synced);
+        let mut later = Summary::search(bytes, position..bytes.len(), self.seal);
+        while synced < summary.sequence
+            && let Some((_, it)) = later.next()
+        {
+            synced = synced.max(it.synced);
+        }
+        synced
     }
 
     /// Restores the first frame from this number on that lies before `upto` and that its parity can

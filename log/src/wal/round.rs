@@ -21,20 +21,25 @@ pub struct WalRound {
     pub(super) bytes: Bytes,
     pub(super) position: u64,
     pub(super) prepared_end: u64,
+    pub(super) sequence: u64,
+    /// Another descriptor of the file, for a sync that overlaps others.
+    pub(super) descriptor: Option<Arc<dyn File>>,
 }
 
 /// The result of a [`WalRound`].
 #[derive(Debug)]
 #[must_use]
 pub struct WalDone {
+    pub(super) sequence: u64,
     pub(super) result: LogResult<()>,
 }
 
 impl WalRound {
     /// Writes and syncs. A failure is fatal and is never retried.
     pub fn run(self) -> WalDone {
-        let result = self.write().and_then(|()| self.file.sync());
-        WalDone { result: result.map_err(LogError::io(&self.path)) }
+        let result =
+            self.write().and_then(|()| self.descriptor.as_ref().unwrap_or(&self.file).sync());
+        WalDone { sequence: self.sequence, result: result.map_err(LogError::io(&self.path)) }
     }
 
     fn write(&self) -> io::Result<()> {

@@ -3,8 +3,10 @@
 mod encoding;
 mod erasing;
 mod freeing;
+mod overlap;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -21,6 +23,7 @@ use crate::key::PartitionKey;
 use crate::log_error::{LogError, LogResult};
 use crate::planted::{PlantedBug, is_planted};
 use crate::storage::{File, Storage};
+use crate::write_policy::Redundancy;
 
 /// Space is prepared in steps of at most this many bytes.
 const PREPARE_STEP: u64 = 1 << 20;
@@ -64,6 +67,8 @@ struct Slot {
     /// The frames before this position are still to be zeroed.
     erase_end: u64,
     generation: u64,
+    /// Its header has the format that allows overlapping rounds.
+    may_overlap: bool,
     /// Number of its first frame.
     first: u64,
     /// Partitions with entries that no durable mark covers yet.
@@ -84,7 +89,7 @@ struct Held {
     size: u64,
 }
 
-/// The round in flight.
+/// A round in flight.
 #[derive(Debug)]
 struct InFlight {
     items: Vec<Item>,
@@ -92,6 +97,11 @@ struct InFlight {
     place: Place,
     /// The frame from its first batch on.
     batches: Bytes,
+    /// The memory limit allows the logs to keep them.
+    is_shared: bool,
+    redundancy: Redundancy,
+    /// Set if it has ended before an earlier round.
+    result: Option<LogResult<()>>,
 }
 
 /// Where the next frame goes.
@@ -127,7 +137,8 @@ pub struct Wal {
     current: usize,
     place: Place,
     waiting: VecDeque<Item>,
-    in_flight: Option<InFlight>,
+    in_flight: VecDeque<InFlight>,
+    may_overlap: bool,
     refused: Vec<(PartitionKey, SyncJob)>,
     segment_syncs: SegmentSyncs,
     memory: FrameMemory,
@@ -147,6 +158,17 @@ pub struct Wal {
 }
 
 impl Item {
+    fn needs_two_copies(&self) -> bool {
+        match self {
+            Item::Append(_, job) => job.small.as_ref().is_some_and(|it| it.needs_two_copies),
+            Item::Invalidation(_) => true,
+        }
+    }
+
+    fn is_sole_copy(&self) -> bool {
+        matches!(self, Item::Append(_, job) if job.is_sole_copy())
+    }
+
     fn batches(&self) -> &[Batch] {
         match self {
             Item::Append(_, SyncJob { small: Some(small), .. }) => &small.batches,
@@ -182,7 +204,8 @@ impl Wal {
             current: 0,
             place: Place { position: FRAMES_START, previous: 0, sequence: 1 },
             waiting: VecDeque::new(),
-            in_flight: None,
+            in_flight: VecDeque::new(),
+            may_overlap: false,
             refused: Vec::new(),
             segment_syncs: SegmentSyncs::default(),
             memory: FrameMemory::new(MAX_MEMORY_SIZE),
@@ -247,10 +270,18 @@ impl Wal {
         self.waiting.len()
     }
 
+    /// The jobs that wait for a round, for [`Log::extend_sync`](crate::Log::extend_sync).
+    pub fn waiting_jobs(&mut self) -> impl Iterator<Item = (PartitionKey, &mut SyncJob)> {
+        self.waiting.iter_mut().filter_map(|item| match item {
+            Item::Append(key, job) => Some((*key, job)),
+            Item::Invalidation(_) => None,
+        })
+    }
+
     /// Whether a round is in flight.
     #[must_use]
     pub fn has_round_in_flight(&self) -> bool {
-        self.in_flight.is_some()
+        !self.in_flight.is_empty()
     }
 
     /// Returns the next round, unless one is in flight or no queued item fits. An empty frame is
@@ -258,7 +289,7 @@ impl Wal {
     /// so that recovery ignores their corruption or overwriting. An empty frame also follows a
     /// single-copy last frame after a tick, to prove that it was synced.
     pub fn poll_round(&mut self) -> Option<WalRound> {
-        self.turn_to_erase();
+        self.turn_early();
         let last_filled = self.last_filled.max(1);
         let is_news = |floor: u64| self.floor >= floor && self.told_floor < floor;
         let slot = &self.slots[self.current];
@@ -266,7 +297,7 @@ impl Wal {
         let confirms = self.unconfirmed_since.is_some_and(|since| since < self.ticks)
             && self.place.position + need <= slot.prepared_end;
         let tells = is_news(last_filled + 1) || is_news(slot.first) || confirms;
-        if self.in_flight.is_some() || self.waiting.is_empty() && !tells {
+        if !self.in_flight.is_empty() || self.waiting.is_empty() && !tells {
             return None;
         }
         let space = match self.find_space() {
@@ -288,40 +319,54 @@ impl Wal {
         std::mem::take(&mut self.refused)
     }
 
-    /// Applies the result of a round. Returns the items that it made durable.
+    /// Applies the result of a round. Returns the items that are now durable, which needs the
+    /// results of all earlier rounds too.
     ///
     /// # Errors
     /// The round's IO error. The process has to exit.
     ///
     /// # Panics
-    /// If no round is in flight.
+    /// If the round is not in flight.
     pub fn handle_done(&mut self, done: WalDone) -> LogResult<Vec<WalOutcome>> {
-        let round = self.in_flight.take();
-        assert!(round.is_some(), "no round is in flight");
-        let Some(InFlight { items, place, mut batches }) = round else { return Ok(Vec::new()) };
-        assert_eq!(self.place.sequence, place.sequence + 1, "more than one round is in flight");
-        match done.result {
-            // A copy-on-write file system can be full even in preallocated space. The next frame
-            // reuses this one's position and number.
-            Err(LogError::Shortage { .. }) => {
-                self.place = place;
-                // A tick may have counted this frame as one that was written.
-                self.floor = self.floor.min(place.sequence);
-                self.told_floor = 0;
-                self.waiting.extend(items);
-                self.refuse_appends();
-                self.check();
-                return Ok(Vec::new());
+        let round = self.in_flight.iter_mut().find(|it| it.place.sequence == done.sequence);
+        let Some(round) = round else { panic!("this round is not in flight") };
+        round.result = Some(done.result);
+        let mut outcomes = Vec::with_capacity(round.items.len());
+        while let Some(result) = self.in_flight.front_mut().and_then(|it| it.result.take())
+            && let Some(round) = self.in_flight.pop_front()
+        {
+            match result {
+                Err(LogError::Shortage { .. }) if self.in_flight.is_empty() => self.undo(round),
+                // Later frames may be on the disk, so its number cannot be used again.
+                Err(error @ LogError::Shortage { .. }) => {
+                    return Err(LogError::io(&self.paths[self.current])(io::Error::other(error)));
+                }
+                result => result.map(|()| self.complete(round, &mut outcomes))?,
             }
-            result => result?,
         }
-        let (mut outcomes, shares) = (Vec::with_capacity(items.len()), self.memory.may_keep_last());
+        self.check();
+        Ok(outcomes)
+    }
+
+    /// A copy-on-write file system can be full even in preallocated space. The next frame reuses
+    /// this one's position and number.
+    fn undo(&mut self, InFlight { items, place, .. }: InFlight) {
+        self.place = place;
+        // A tick may have counted this frame as one that was written.
+        self.floor = self.floor.min(place.sequence);
+        self.told_floor = 0;
+        self.waiting.extend(items);
+        self.refuse_appends();
+    }
+
+    fn complete(&mut self, round: InFlight, outcomes: &mut Vec<WalOutcome>) {
+        let InFlight { items, mut batches, is_shared, .. } = round;
         for item in items {
             outcomes.push(match item {
                 Item::Append(key, job) => {
                     self.sync_segments_if_due(key);
                     let copy = batches.split_to(job.wal_size());
-                    WalOutcome::Synced(key, job.done_by_wal(shares.then_some(copy)))
+                    WalOutcome::Synced(key, job.done_by_wal(is_shared.then_some(copy)))
                 }
                 Item::Invalidation(key) => {
                     self.forget(key);
@@ -329,8 +374,6 @@ impl Wal {
                 }
             });
         }
-        self.check();
-        Ok(outcomes)
     }
 
     fn check(&self) {
@@ -399,7 +442,7 @@ impl Wal {
     }
 
     fn turn(&mut self) {
-        assert!(self.in_flight.is_none(), "switching files during a round");
+        assert!(self.in_flight.is_empty(), "switching files during a round");
         let before = self.slots[self.current].generation;
         self.current = 1 - self.current;
         let slot = &mut self.slots[self.current];
@@ -455,8 +498,7 @@ impl Wal {
         }
         let step = PREPARE_STEP.min(self.file_size);
         let left = self.slots[self.current].prepared_end.saturating_sub(self.place.position);
-        let turns_soon =
-            self.place.position >= self.file_size / 2 || self.needs_erasing(self.current);
+        let turns_soon = self.place.position >= self.file_size / 2 || self.wants_early_turn();
         let lacks = |slot: usize| self.slots[slot].prepared_end < self.file_size;
         let at = if lacks(self.current) && left < self.invalidation_reserve() + step / 2 {
             self.current

@@ -1,5 +1,6 @@
 //! Tests of WAL recovery with torn, corrupt and reused files.
 
+mod overlap;
 mod single_replica;
 
 use std::io;
@@ -39,8 +40,8 @@ struct Writer {
 
 impl Writer {
     fn new(seal: Seal, sequence: u64, previous: u32) -> Self {
-        let bytes = Header { seal, sequence, previous }.encode();
-        let link = Link { previous, sequence, floor: 0, copies: 1 };
+        let bytes = Header { seal, sequence, previous }.encode(false);
+        let link = Link { previous, sequence, floor: 0, copies: 1, in_flight: 0 };
         Self { bytes, seal, link, has_parity: false }
     }
 
@@ -370,11 +371,15 @@ fn copies_share_no_sector() {
     }
 }
 
-/// Appends a batch and returns its sync job.
-fn append(log: &mut Log) -> SyncJob {
+fn write(log: &mut Log) {
     let (mut batch, _) = Batch::parse(corpus_batch().into()).expect("a batch");
     batch.stamp(log.end(), 1);
     log.append(&[batch]).expect("a healthy disk");
+}
+
+/// Appends a batch and returns its sync job.
+fn append(log: &mut Log) -> SyncJob {
+    write(log);
     log.poll_sync().expect("a sync is due")
 }
 
@@ -412,10 +417,10 @@ fn frame_written_after_a_full_disk_is_recovered() {
     let end = append_to_wal(&mut wal);
     wal.note_mark(key(0), end);
     assert!(wal.invalidate(key(0)), "the WAL has entries of the partition");
-    let _lost = wal.poll_round().expect("an invalidation");
+    let lost = wal.poll_round().expect("an invalidation");
     wal.tick();
     let full = LogError::io(dir)(io::ErrorKind::StorageFull.into());
-    let done = WalDone { result: Err(full) };
+    let done = WalDone { sequence: lost.sequence, result: Err(full) };
     assert!(wal.handle_done(done).expect("no failure").is_empty());
     let end = append_to_wal(&mut wal);
     let file = disk.content(&dir.join("0-0")).expect("the first file");

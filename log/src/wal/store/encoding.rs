@@ -25,9 +25,13 @@ impl Wal {
         let seal = Seal { salt: self.salt, generation: slot.generation };
         let place = self.place;
         let Place { position, previous, sequence } = place;
-        let link = Link { previous, sequence, floor: self.floor, copies };
+        let link =
+            Link { previous, sequence, floor: self.floor, copies, in_flight: self.in_flight.len() };
 
         let from = if position == FRAMES_START { 0 } else { position };
+        if from == 0 {
+            slot.may_overlap = self.may_overlap;
+        }
         let frame_start = (position - from) as usize;
         let mut most = frame_start + most_size(lines.len(), batches_size, copies) as usize;
         if batches_size >= BLOCK_SIZE {
@@ -37,7 +41,8 @@ impl Wal {
         let mut crc = 0;
         let bytes = self.memory.fill(most, |out| {
             if from == 0 {
-                out[..frame_start].copy_from_slice(&Header { seal, sequence, previous }.encode());
+                out[..frame_start]
+                    .copy_from_slice(&Header { seal, sequence, previous }.encode(slot.may_overlap));
             }
             let out = &mut out[frame_start..];
             let batches = items.iter().flat_map(Item::batches).flat_map(Batch::parts);
@@ -59,8 +64,9 @@ impl Wal {
         self.place = Place { position: end, previous: crc, sequence: sequence + 1 };
         self.note_frame(link, lines);
         let batches = bytes.slice(frame_start + batches_start(lines.len())..);
-        self.in_flight = Some(InFlight { items, place, batches });
-        WalRound { file, path, bytes, position: from, prepared_end }
+        let (is_shared, result) = (self.memory.may_keep_last(), None);
+        self.in_flight.push_back(InFlight { items, place, batches, is_shared, redundancy, result });
+        WalRound { file, path, bytes, position: from, prepared_end, sequence, descriptor: None }
     }
 
     fn note_frame(&mut self, link: Link, lines: &[Line]) {
@@ -81,13 +87,8 @@ impl Wal {
 
 /// Empty frames, invalidations and metadata always get a second copy.
 fn redundancy(items: &[Item], batches_size: usize) -> Redundancy {
-    let needs_two_copies = |item: &Item| match item {
-        Item::Append(_, job) => job.small.as_ref().is_some_and(|it| it.needs_two_copies),
-        Item::Invalidation(_) => true,
-    };
-    if items.is_empty() || items.iter().any(needs_two_copies) {
+    if items.is_empty() || items.iter().any(Item::needs_two_copies) {
         return Redundancy::SecondCopy;
     }
-    let has_sole = items.iter().any(|it| matches!(it, Item::Append(_, job) if job.is_sole_copy()));
-    write_policy::redundancy(has_sole, batches_size)
+    write_policy::redundancy(items.iter().any(Item::is_sole_copy), batches_size)
 }

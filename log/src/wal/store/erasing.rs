@@ -20,11 +20,17 @@ impl Wal {
         self.slots[slot].erase_end > FRAMES_START
     }
 
-    /// Switches to the other file if the current one is the next to be erased.
-    pub(super) fn turn_to_erase(&mut self) {
-        if self.needs_erasing(self.current)
+    pub(super) fn wants_early_turn(&self) -> bool {
+        let is_serial = self.place.position > FRAMES_START && !self.slots[self.current].may_overlap;
+        self.needs_erasing(self.current) || self.may_overlap && is_serial
+    }
+
+    /// Switches to the other file if the current one is the next to be erased, or has the old
+    /// format.
+    pub(super) fn turn_early(&mut self) {
+        if self.wants_early_turn()
             && !self.needs_erasing(1 - self.current)
-            && self.in_flight.is_none()
+            && self.in_flight.is_empty()
             && self.place.position > FRAMES_START
             && self.may_turn(self.invalidation_reserve() + most_size(1, 0, 2))
         {
@@ -36,7 +42,7 @@ impl Wal {
     pub(super) fn poll_erasure(&mut self) -> Option<WalPreparation> {
         let at = 1 - self.current;
         // The frame in flight may be the one that frees the file.
-        if !self.needs_erasing(at) || self.in_flight.is_some() || !self.may_turn(0) {
+        if !self.needs_erasing(at) || !self.in_flight.is_empty() || !self.may_turn(0) {
             return None;
         }
         let slot = &mut self.slots[at];
