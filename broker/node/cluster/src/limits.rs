@@ -12,10 +12,6 @@ pub const WAL_APPEND_MAX_SIZE: u32 = 80 << 10;
 /// Capacity, in batches, that a shard's append queue keeps between turns.
 pub const KEPT_APPENDS: usize = 1024;
 
-/// From this size on, a turn's only sync waits for the WAL's next round if one is in flight. Such
-/// batches come from a busy producer, so saving disk time matters more than their latency.
-pub const WAL_WAIT_MIN_SIZE: usize = 8 << 10;
-
 /// Duration of a shard tick, which is also the tick of the metadata group's replicas.
 pub const REPLICA_TICK: Duration = Duration::from_millis(50);
 

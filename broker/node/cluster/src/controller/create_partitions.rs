@@ -1,20 +1,14 @@
 //! Adding partitions to topics.
 
-use super::{
-    ControllerContext, PARTITIONS_PER_REQUEST,
-    create_topics::{check_partition_limits, check_replica_set, partition_records, place},
-    delete_topics::unknown_topic,
-    draft::Draft,
-};
-use crate::controller::{
-    placement::Placement,
-    request::{CreatePartitions, Outcomes},
-};
-use crate::metadata::{
-    BrokerId, MetadataImage, MetadataRecord, TopicImage,
-    error::{AdminError, AdminErrorKind as Kind},
-    internal_topics::is_internal,
-};
+use super::create_topics::{check_partition_limits, check_replica_set, partition_records, place};
+use super::delete_topics::unknown_topic;
+use super::draft::Draft;
+use super::{ControllerContext, PARTITIONS_PER_REQUEST};
+use crate::controller::placement::Placement;
+use crate::controller::request::{CreatePartitions, Outcomes};
+use crate::metadata::error::{AdminError, AdminErrorKind as Kind};
+use crate::metadata::internal_topics::is_internal;
+use crate::metadata::{BrokerId, MetadataImage, MetadataRecord, TopicImage};
 
 /// Makes the records that add partitions.
 #[must_use]
@@ -64,7 +58,10 @@ pub(super) fn add_partitions(
                 }
             };
             check_partition_limits(draft.image(), context, added, remaining)?;
-            draft.add(partition_records(image, &placement, topic_id, first, sets).collect())?;
+            let pins = more.assignments.as_ref().and(image.pinning(topic_id, first, added));
+            draft.add(
+                partition_records(image, &placement, topic_id, first, sets).chain(pins).collect(),
+            )?;
             remaining -= added;
             Ok(())
         })

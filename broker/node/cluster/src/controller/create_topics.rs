@@ -70,6 +70,7 @@ fn topic_records(
     };
     let partition_count = replica_sets.len();
     records.extend(partition_records(image, placement, topic.id, 0, replica_sets));
+    records.extend(image.pinning(topic.id, 0, topic.assignments.len()));
     Ok((records, partition_count))
 }
 

@@ -73,6 +73,8 @@ pub enum Ask {
     PurgeTopic(TopicId),
     /// To change the backups, or a partition's objects.
     Archive(ArchiveRequest),
+    /// To note the bytes that leaders have received and sent since their last report.
+    NoteTraffic(Vec<(TopicId, u32, u64)>),
 }
 
 /// What the controller answers to an [`Ask`].
@@ -139,7 +141,9 @@ impl Ask {
                 with(super::elect_leaders(image, it, connectivity), Answer::Elections)
             }
             // The controller only remembers these, and acts on them later.
-            Self::Resign(_) | Self::NoteSizes(_) => (Vec::new(), Answer::Done(Ok(()))),
+            Self::Resign(_) | Self::NoteSizes(_) | Self::NoteTraffic(_) => {
+                (Vec::new(), Answer::Done(Ok(())))
+            }
             Self::ReturnLeadership(it) => {
                 with(super::return_leadership(image, it, connectivity), Answer::Done)
             }
@@ -173,6 +177,7 @@ impl Ask {
             | Self::ChangeReplicas(_)
             | Self::Admit(_)
             | Self::NoteSizes(_)
+            | Self::NoteTraffic(_)
             | Self::AdvanceReplicas(_) => true,
             Self::Operate(it) => it.dry_run,
             Self::Archive(it) => !matches!(it, ArchiveRequest::Begin(_)),
@@ -218,6 +223,7 @@ impl Ask {
             | Self::Mirrors(_)
             | Self::Archive(_)
             | Self::NoteSizes(_)
+            | Self::NoteTraffic(_)
             | Self::ElectLeaders(_) => true,
         }
     }

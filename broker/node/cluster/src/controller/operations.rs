@@ -60,7 +60,9 @@ fn records(image: &MetadataImage, request: &Operate, context: &ControllerContext
         Operation::Undrain(id) => {
             vec![set(id, DRAINED, false)?, set(id, REBALANCING, context.rebalances)?]
         }
-        Operation::Rebalance => vec![flag(ConfigScope::AllBrokers, REBALANCING, true)],
+        Operation::Rebalance => {
+            image.unpinning().chain([flag(ConfigScope::AllBrokers, REBALANCING, true)]).collect()
+        }
         Operation::EndMaintenance(id) => vec![set(id, MAINTENANCE, false)?],
         Operation::BeginMaintenance(id) => {
             check_sole_maintenance(image, membership, id)?;

@@ -9,6 +9,7 @@ mod layout;
 mod space;
 #[cfg(test)]
 mod tests;
+mod traffic;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,6 +18,7 @@ use synod_wire::messages::operate_cluster::{Outlook, PlannedMove};
 
 use self::layout::Layout;
 pub use self::space::free_space;
+pub use self::traffic::Traffic;
 use super::disks::Disks;
 use crate::metadata::cordon::REBALANCING;
 use crate::metadata::record::ConfigScope;
@@ -37,6 +39,8 @@ const LISTED_MOVES: usize = 10_000;
 pub struct Survey {
     /// About how many bytes partitions hold, as their leaders told.
     pub sizes: BTreeMap<PartitionKey, u64>,
+    /// The lasting traffic of busy partitions, in bytes per second.
+    pub rates: BTreeMap<PartitionKey, u64>,
     /// Brokers that have been silent for so long that others are to take their place.
     pub abandoned: BTreeSet<BrokerId>,
     /// Topics that gain replicas up to this number once the cluster has three brokers.

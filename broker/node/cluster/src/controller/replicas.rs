@@ -12,11 +12,11 @@ use crate::controller::request::{
     AdvanceReplicas, ChangeReplicas, LedPartition, NewReplicas, Outcomes,
 };
 use crate::failure_detection::connectivity::Connectivity;
+use crate::metadata::error::{AdminError, AdminErrorKind as Kind};
+use crate::metadata::record::REPLICAS_LEVEL;
+use crate::metadata::replica_change::without;
 use crate::metadata::{
     BrokerId, MetadataImage, MetadataRecord, PartitionImage, ReplicaChange, TopicId,
-    error::{AdminError, AdminErrorKind as Kind},
-    record::REPLICAS_LEVEL,
-    replica_change::without,
 };
 
 /// Partitions that the controller has one broker take at a time. It copies a few of them at once.
@@ -36,6 +36,8 @@ pub fn change_replicas(
             return Err(AdminError::new(Kind::InvalidRequest, message));
         }
         records.extend(change(image, &leadership, item, request.may_change_count)?);
+        let topic = image.topic(&item.topic).filter(|_| item.replicas.is_some());
+        records.extend(topic.and_then(|it| image.pinning(it.id, item.partition as usize, 1)));
         Ok(())
     });
     let outcomes = outcomes.collect();

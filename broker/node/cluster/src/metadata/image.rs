@@ -10,6 +10,7 @@ mod deleted;
 mod group_configs;
 mod loads;
 mod mirrors;
+mod pins;
 mod salvage;
 mod state_machine;
 
@@ -158,6 +159,9 @@ pub struct PartitionImage {
     /// What it has in the object store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archived: Option<Arc<Archived>>,
+    /// An operator has chosen its preferred leader.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_pinned: bool,
 }
 
 /// A record that does not follow from the records before it: a bug or a corrupt log.
@@ -403,6 +407,8 @@ impl MetadataImage {
             MetadataRecord::SecurityChanged { change } => self.security.apply(change),
             MetadataRecord::MirrorsChanged { change } => self.change_mirrors(change)?,
             MetadataRecord::ArchiveChanged { change } => self.change_archive(change)?,
+            MetadataRecord::LeadersPinned { topic, partitions } => self.pin(*topic, partitions)?,
+            MetadataRecord::LeadersUnpinned { topic } => self.unpin(*topic)?,
             MetadataRecord::GroupConfigured { group, configs } => self.groups.set(group, configs),
             MetadataRecord::VersionRaised { version } => self.raise_version(*version)?,
             MetadataRecord::MembershipChanged { membership } => self.set_membership(membership)?,
@@ -563,6 +569,7 @@ pub(super) fn partition_image(
         change: None,
         absent: None,
         archived: None,
+        is_pinned: false,
         mirror: None,
     })
 }

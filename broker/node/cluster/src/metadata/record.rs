@@ -7,6 +7,7 @@
 //! * a field may be added only with a default that means what its absence meant;
 //! * a change that an older broker must not ignore needs a new kind, which that broker rejects.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -232,6 +233,10 @@ pub enum MetadataRecord {
     TopicUndeleted { topic: TopicId },
     /// The backups, or a partition's objects, have changed.
     ArchiveChanged { change: Box<ArchiveChange> },
+    /// An operator has chosen the preferred leaders of these partitions, so balancing keeps them.
+    LeadersPinned { topic: TopicId, partitions: Range<u32> },
+    /// Balancing may change all preferred leaders of the topic again.
+    LeadersUnpinned { topic: TopicId },
 }
 
 impl From<Membership> for MetadataRecord {
@@ -298,6 +303,12 @@ pub const JOB_LEVEL: u16 = 8;
 
 /// The level from which there are backups and tiered topics.
 pub const ARCHIVE_LEVEL: u16 = 8;
+
+/// The level from which WAL files may have format 3.
+pub const WAL_OVERLAP_LEVEL: u16 = 8;
+
+/// The level from which leaders report their traffic, and can be pinned.
+pub const TRAFFIC_LEVEL: u16 = 8;
 
 /// The cluster without its topics, as a snapshot has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

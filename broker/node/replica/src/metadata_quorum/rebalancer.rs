@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_cluster::controller::plan::{Move, Survey, free_space, hindrance, is_skewed, plan};
+use synod_cluster::controller::plan::{
+    Move, Survey, Traffic, free_space, hindrance, is_skewed, plan,
+};
 use synod_cluster::controller::{
     Census, ControllerContext, begin_moves, choose_voters, relieve, unblock,
 };
@@ -45,6 +47,9 @@ pub(super) struct Rebalancer {
     since: Option<u64>,
     skew_tick: u64,
     space_tick: u64,
+    pub(super) traffic: Traffic,
+    /// When the window of the traffic ends.
+    traffic_tick: u64,
     /// Brokers that were giving replicas away at the last check of the free space.
     giving: BTreeSet<BrokerId>,
     survey: Arc<Survey>,
@@ -118,6 +123,7 @@ impl Rebalancer {
         }
         self.note_lost(tick, image, context);
         self.check_space(tick, image, context);
+        self.check_traffic(tick, image, context);
         self.look_tick = tick + LOOK_TICKS;
         let membership = context.membership(image);
         let is_news = self.planned_end != image.end();
@@ -208,6 +214,23 @@ impl Rebalancer {
         }
         if !moves.is_empty() {
             self.plan = moves;
+        }
+    }
+
+    fn check_traffic(&mut self, tick: u64, image: &MetadataImage, context: &ControllerContext) {
+        if tick < self.traffic_tick {
+            return;
+        }
+        self.traffic_tick = tick + Traffic::WINDOW_MS / REPLICA_TICK.as_millis() as u64;
+        Arc::make_mut(&mut self.survey).rates = self.traffic.end_window();
+        if context.rebalances
+            && self.plan.is_empty()
+            && self.lost_since.len() == self.survey.abandoned.len()
+        {
+            self.plan = self.traffic.plan(image, &self.survey);
+            if let partitions @ 1.. = self.plan.len() {
+                tracing::info!(partitions, "moving leaders to balance the brokers' traffic");
+            }
         }
     }
 

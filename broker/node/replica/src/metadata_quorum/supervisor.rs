@@ -83,6 +83,7 @@ impl Supervisor {
                 .partitions
                 .retain(|it| self.pacing.is_quiet(it.topic.partition(it.partition))),
             Ask::NoteSizes(sizes) => self.rebalancer.handle_sizes(sizes),
+            Ask::NoteTraffic(sizes) => self.rebalancer.traffic.note(sizes),
             Ask::Operate(it) => it.survey = self.rebalancer.survey(),
             Ask::ShutDown(it) => self.pacing.note_leaving(it.broker, it.incarnation),
             _ => {}

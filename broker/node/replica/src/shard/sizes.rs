@@ -1,9 +1,12 @@
-//! Reports the sizes of the partitions led here to the controller when they change significantly.
+//! Reports the sizes of the partitions led here to the controller when they change significantly,
+//! and their traffic.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use synod_cluster::controller::Ask;
 use synod_cluster::limits::LEADERSHIP_REQUEST_PARTITIONS;
+use synod_cluster::metadata::record::TRAFFIC_LEVEL;
 use synod_cluster::metadata::{GROWTH_LEVEL, TopicId};
 use synod_cluster::state_log::Now;
 use synod_log::key::PartitionKey;
@@ -18,15 +21,36 @@ const CHANGE_PART: u64 = 16;
 /// Interval at which all sizes are reported again, in case a request was lost.
 const REPEAT_MS: u64 = 300_000;
 
+const TRAFFIC_INTERVAL_MS: u64 = 5_000;
+
 #[derive(Debug, Default)]
 pub(super) struct Sizes {
     told: BTreeMap<PartitionKey, u64>,
     /// The controller round and the repeat interval in which `told` was reported.
     when: (Option<u32>, u64),
     telling: InFlight,
+    traffic_due_ms: u64,
+    traffic_report: InFlight,
 }
 
 impl Shard {
+    pub(super) fn report_traffic(&mut self, now: Now) {
+        let (image, sizes) = (self.reconciler.image(), &mut self.sizes);
+        if now.mono_ms < sizes.traffic_due_ms {
+            return;
+        }
+        sizes.traffic_due_ms = now.mono_ms + TRAFFIC_INTERVAL_MS;
+        let all = self.partitions.active().map(|it| (it.key(), it.view().take_traffic()));
+        let busy = all.filter(|it| it.1 >= LEAST_CHANGE);
+        let mut busy = Vec::from_iter(busy.map(|(key, it)| (TopicId::of(key), key.partition, it)));
+        busy.sort_unstable_by_key(|it| Reverse(it.2));
+        busy.truncate(LEADERSHIP_REQUEST_PARTITIONS);
+        let is_useful = image.brokers().len() > 1 && image.has_level(TRAFFIC_LEVEL);
+        if is_useful && !busy.is_empty() && sizes.traffic_report.is_free() {
+            self.outputs.requests.push(sizes.traffic_report.request(Ask::NoteTraffic(busy)));
+        }
+    }
+
     pub(super) fn tell_sizes(&mut self, now: Now) {
         let (image, sizes) = (self.reconciler.image(), &mut self.sizes);
         if image.brokers().len() < 2 || !image.has_level(GROWTH_LEVEL) || !sizes.telling.is_free() {

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::layout::{Layout, Load, Slot};
+use super::traffic::swap_leader;
 use crate::controller::placement::point_of;
 use crate::metadata::BrokerId;
 
@@ -32,7 +33,12 @@ impl Layout<'_> {
         }
         let mut offers = BTreeMap::<BrokerId, BTreeSet<Offer>>::new();
         for (index, slot) in self.slots.iter().enumerate().filter(|(_, it)| self.is_at_rest(it)) {
-            for broker in slot.replicas.iter().filter(|it| self.loads.contains_key(it)) {
+            for broker in slot
+                .replicas
+                .iter()
+                .skip(slot.known.is_pinned.into())
+                .filter(|it| self.loads.contains_key(it))
+            {
                 offers.entry(*broker).or_default().insert(offer(slot, index));
             }
         }
@@ -99,17 +105,20 @@ impl Layout<'_> {
         let mut order: Vec<usize> =
             (0..self.slots.len()).filter(|it| self.is_at_rest(&self.slots[*it])).collect();
         order.sort_by_cached_key(|index| offer(&self.slots[*index], *index).1);
+        let (mut rates, limit) = self.leader_rates();
         for index in order {
-            let replicas = &mut self.slots[index].replicas;
+            let Slot { replicas, known, rate, .. } = &mut self.slots[index];
             let first = replicas[0];
             let may = |it: &BrokerId| {
-                self.loads.contains_key(it) && (takers.contains(it) || takers.contains(&first))
+                !known.is_pinned
+                    && rates.get(it).is_some_and(|it| *rate == 0 || it + *rate <= limit)
+                    && (takers.contains(it) || takers.contains(&first))
             };
             let others = replicas.iter().enumerate().filter(|(_, it)| may(it));
             let least =
                 others.map(|(place, it)| (leads.get(it).copied().unwrap_or(0), place)).min();
             if let Some((_, place)) = least.filter(|(count, _)| count + slack < leads[&first]) {
-                replicas.swap(0, place);
+                swap_leader(replicas, place, *rate, &mut rates);
                 *leads.entry(first).or_default() -= 1;
                 *leads.entry(replicas[0]).or_default() += 1;
             }

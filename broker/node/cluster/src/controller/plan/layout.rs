@@ -27,8 +27,10 @@ pub(super) struct Layout<'a> {
 /// One partition.
 pub(super) struct Slot<'a> {
     pub(super) key: PartitionKey,
-    known: &'a PartitionImage,
+    pub(super) known: &'a PartitionImage,
     pub(super) size: u64,
+    /// The traffic of its leader.
+    pub(super) rate: u64,
     pub(super) replicas: Vec<BrokerId>,
     /// One of its replicas has to go, and no broker can take it.
     is_stranded: bool,
@@ -78,6 +80,7 @@ impl<'a> Layout<'a> {
                 key,
                 known,
                 size,
+                rate: survey.rates.get(&key).copied().unwrap_or(0),
                 replicas: known.target().to_vec(),
                 is_stranded: false,
             });

@@ -291,3 +291,46 @@ fn drain_stops_before_it_fills_the_other_disks() {
     }
     assert!(cluster.survey.disks.0.values().skip(1).all(|it| it.free_size >> 30 == 1));
 }
+
+impl Cluster {
+    fn led_by(&self, broker: u32) -> Vec<u32> {
+        let led = self.image.partitions().filter(|it| it.1.replicas[0] == BrokerId(broker));
+        led.map(|it| it.0.partition).collect()
+    }
+
+    /// Runs a window in which these partitions have 8 to 12 MB/s. Returns the number of moves.
+    fn run_window(&mut self, traffic: &mut Traffic, window: u32, busy: &[u32]) -> usize {
+        let size = |it| 60 * (8_000_000 + point_of(TOPIC, 100 * window + it) % 4_000_000);
+        traffic.note(&Vec::from_iter(busy.iter().map(|it| (TOPIC, *it, size(*it)))));
+        self.survey.rates = traffic.end_window();
+        let moves = traffic.plan(&self.image, &self.survey);
+        let count = moves.len();
+        assert_eq!(self.carry_out(moves), 0, "nothing is copied");
+        count
+    }
+}
+
+#[test]
+fn busy_leaders_spread_once_and_then_stay_despite_noise_and_rebalancing() {
+    let (mut cluster, mut traffic) = (Cluster::of(3, 0, 12), Traffic::default());
+    let busy = cluster.led_by(1);
+    let moves = Vec::from_iter((0..30).map(|it| cluster.run_window(&mut traffic, it, &busy)));
+    assert_eq!((moves[0], moves[1], moves.iter().sum()), (0, 2, 2), "{moves:?}");
+    cluster.settle(ConfigScope::AllBrokers, REBALANCING);
+    let led = [1, 2, 3].map(|it| cluster.led_by(it));
+    assert_eq!(led.each_ref().map(Vec::len), [4; 3]);
+    assert_eq!(led.map(|it| it.iter().filter(|it| busy.contains(it)).count()), [2, 1, 1]);
+}
+
+#[test]
+fn bursts_single_busy_partitions_and_pinned_leaders_cause_no_move() {
+    let (mut cluster, mut traffic) = (Cluster::of(3, 0, 12), Traffic::default());
+    let busy = cluster.led_by(1);
+    for count in [4, 1, 1, 4, 0] {
+        assert_eq!(cluster.run_window(&mut traffic, 0, &busy[..count]), 0);
+    }
+    cluster.take(cluster.image.pinning(TOPIC, 0, 12).unwrap());
+    assert_eq!([0, 1].map(|it| cluster.run_window(&mut traffic, it, &busy)), [0, 0]);
+    Vec::from_iter(cluster.image.unpinning()).into_iter().for_each(|it| cluster.take(it));
+    assert_eq!(cluster.run_window(&mut traffic, 2, &busy), 2);
+}

@@ -15,6 +15,7 @@ fn topic_image(configs: BTreeMap<String, String>) -> TopicImage {
     let partition = PartitionImage {
         absent: None,
         archived: None,
+        is_pinned: false,
         replicas,
         leader,
         round: 2,
