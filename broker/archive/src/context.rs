@@ -81,6 +81,8 @@ pub(crate) struct Archive {
     /// The step that is running for each partition.
     pub(crate) steps: RefCell<BTreeMap<PartitionKey, Shared<Task<Result>>>>,
     pub(crate) is_cleanup_due: Cell<bool>,
+    /// When the next upload may read from the device.
+    pub(crate) cold_read_due_ms: tokio::sync::Mutex<u64>,
 }
 
 impl std::ops::Deref for Archive {
@@ -120,6 +122,7 @@ impl Archive {
         let transfers = Semaphore::new(parts.limits.transfer_count);
         let (counter, throttles, marking, steps, is_cleanup_due) = Default::default();
         Rc::new(Archive {
+            cold_read_due_ms: 0.into(),
             parts,
             tasks,
             counter,

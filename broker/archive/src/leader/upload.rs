@@ -182,6 +182,7 @@ impl Leader {
                 match is_tiered && at < log.start() && self.view.start() <= at && self.leads() {
                     true => self.hole(at, log.start()),
                     false => {
+                        self.load_cold(at).await?;
                         archive.blocking(move || read(&log, at, limits.object_size, end)).await??
                     }
                 };
@@ -203,6 +204,21 @@ impl Leader {
         }
     }
 
+    /// While clients write, loads an object's records within the budget for background work. Recent
+    /// records are cached, so tiering keeps up with its producers.
+    async fn load_cold(&self, from: u64) -> Result {
+        let (archive, log) = (&*self.archive, self.view.log().clone());
+        let (budget, size) = (archive.calls.device_budget(), archive.limits.object_size);
+        if budget.is_busy(archive.now().mono_ms) && !log.is_resident(from, size) {
+            let mut due_ms = archive.cold_read_due_ms.lock().await;
+            archive.sleep(due_ms.saturating_sub(archive.now().mono_ms)).await;
+            let began_ms = archive.now().mono_ms;
+            archive.blocking(move || log.load_in_background(from, size)).await?;
+            *due_ms = budget.charge(began_ms, archive.now().mono_ms);
+        }
+        Ok(())
+    }
+
     /// An empty batch for offsets that neither tier has, so that the older records stay readable.
     fn hole(&self, start: u64, end: u64) -> (Extent, Vec<Bytes>) {
         let (partition, end) = (named(self.view.key()), end.min(start + Batch::GAP_LENGTH));
@@ -218,7 +234,7 @@ impl Leader {
 
 /// Reads one data object from the disk.
 fn read(log: &LogView, start: u64, size: usize, end: u64) -> Result<(Extent, Vec<Bytes>)> {
-    log.prefetch(start, 2 * size);
+    log.prefetch(start, size);
     log.load(start, size);
     let slice = log.read(start, size, true, end).map_err(unavailable)?;
     let aborted = log.aborted_transactions(slice.first_offset, slice.next_offset);

@@ -7,6 +7,7 @@
 pub mod attached;
 pub mod calls;
 pub mod compaction;
+pub mod device_budget;
 pub mod directory;
 pub mod host;
 pub mod memory;

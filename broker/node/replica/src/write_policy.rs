@@ -1,29 +1,52 @@
 //! The choices and thresholds of a shard's write path, as pure functions.
 //! docs/internals/storage.md has one table of them all.
 
-use synod_cluster::limits::{WAL_APPEND_MAX_SIZE, WAL_WAIT_MIN_SIZE};
 use synod_log::jobs::SyncJob;
 use synod_log::key::PartitionKey;
 
-/// The file whose sync makes a log's new batches durable.
+/// What a shard's driver has measured of the device.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Bottleneck {
+    #[default]
+    None,
+    /// Even small syncs are slow, but they do not delay each other.
+    Latency,
+    /// It cannot take every byte twice. One operation costs as much as this many bytes in the WAL.
+    Bandwidth { operation_size: u64 },
+}
+
+/// How a log's new batches become durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SyncTarget {
     Segment,
     Wal,
+    /// Its segment is synced together with those of other logs.
+    Group,
 }
 
-/// `is_one_of_several`: other logs have small syncs waiting. `is_wal_busy`: a WAL sync is running.
-pub(crate) fn sync_target(job: &SyncJob, is_one_of_several: bool, is_wal_busy: bool) -> SyncTarget {
-    let waits = is_wal_busy && job.size() >= WAL_WAIT_MIN_SIZE;
-    match job.is_wal_eligible() && (is_one_of_several || waits || job.is_sole_copy()) {
-        true => SyncTarget::Wal,
-        false => SyncTarget::Segment,
+/// `usual_size` is that of the log's recent syncs. `is_one_of_several`: other small syncs are
+/// waiting or in the WAL.
+pub(crate) fn sync_target(
+    job: &SyncJob,
+    usual_size: impl FnOnce() -> u64,
+    is_one_of_several: bool,
+    bottleneck: Bottleneck,
+) -> SyncTarget {
+    if let Bottleneck::Bandwidth { operation_size } = bottleneck
+        && usual_size() > operation_size
+    {
+        SyncTarget::Group
+    } else if job.is_wal_eligible() && (is_one_of_several || job.is_sole_copy()) {
+        SyncTarget::Wal
+    } else {
+        SyncTarget::Segment
     }
 }
 
-/// Whether a log may start its next sync while this one, the turn's only one, is running.
-pub(crate) fn may_overlap(job: &SyncJob, has_slow_syncs: bool) -> bool {
-    has_slow_syncs && job.size() <= WAL_APPEND_MAX_SIZE as usize
+/// Half of the busy logs are synced at a time. Meanwhile the others collect all that their
+/// producers can have in flight, which halves the number of writes.
+pub(crate) fn group_size(busy_count: usize) -> usize {
+    busy_count.div_ceil(2)
 }
 
 /// How a batch is written to its segment.

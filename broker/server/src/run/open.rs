@@ -5,25 +5,24 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use synod_log::LogConfig;
 use synod_log::data_dir::{ClaimedDir, ClusterClaim, DataDir, DataDirError};
 use synod_log::identity::ClusterId;
 use synod_log::journal::JournalConfig;
 use synod_log::key::PartitionKey;
 use synod_log::sync::SyncPool;
-use synod_log::wal;
-
-use super::ServeError;
-use super::storage::Storage;
-use crate::metrics::Metrics;
-use crate::peers::Peers;
-use crate::random::random_id;
+use synod_log::{LogConfig, wal};
 use synod_node::config::Config;
 use synod_node::metadata_quorum::{
     self, METADATA_KEY, MetadataConfig, OpenedMetadata, known_starts,
 };
 use synod_node::partition::{Copies, OpenError, Past};
 use synod_node::shard::{CompactionTurn, CopyBudgets, purge_deleted};
+
+use super::ServeError;
+use super::storage::Storage;
+use crate::metrics::Metrics;
+use crate::peers::Peers;
+use crate::random::random_id;
 
 /// Opens the directory and everything in it that is not one partition's. Also returns the
 /// partitions that have a directory.
@@ -87,6 +86,7 @@ pub(super) fn open_storage(
         uses_wal,
         compaction_turn: CompactionTurn::default(),
         copy_budgets: CopyBudgets::default(),
+        bandwidth: Arc::default(),
     };
     Ok((storage, partitions))
 }

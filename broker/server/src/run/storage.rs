@@ -1,16 +1,17 @@
 //! The storage that all shards share: data directory, journal and sync thread pool.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use synod_log::data_dir::DataDir;
 use synod_log::journal::{Journal, PartitionDurable};
 use synod_log::key::PartitionKey;
 use synod_log::sync::SyncPool;
 use synod_log::wal::Wal;
-
 use synod_node::config::Config;
 use synod_node::shard::{CompactionTurn, CopyBudgets};
+
+use super::shard::bandwidth::Bandwidth;
 
 /// The data directory in use; shared by all shards.
 #[derive(Clone, Debug)]
@@ -26,6 +27,7 @@ pub(super) struct Storage {
     pub(super) uses_wal: bool,
     pub(super) compaction_turn: CompactionTurn,
     pub(super) copy_budgets: CopyBudgets,
+    pub(super) bandwidth: Arc<Mutex<Bandwidth>>,
 }
 
 impl Storage {

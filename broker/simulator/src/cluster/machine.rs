@@ -20,7 +20,7 @@ use synod_node::metadata_quorum::{
     Control, GroupParts, KeepMembership, METADATA_KEY, Publish, known_starts, open_metadata,
 };
 use synod_node::partition::{Copies, EndReason, Partition, Past};
-use synod_node::shard::{CompactionTurn, Place, Shard, ShardParts};
+use synod_node::shard::{Bottleneck, CompactionTurn, Place, Shard, ShardParts};
 use synod_paxos::NodeId;
 use synod_server::simulation::{
     ImagePublisher, Introduction, id_of, membership_of, sole_membership,
@@ -233,7 +233,13 @@ impl Machine {
             directory,
             metrics: Arc::default(),
         });
-        shard.set_has_slow_syncs(random.chance(50));
+        let bandwidth = Bottleneck::Bandwidth { operation_size: 500 };
+        shard.set_bottleneck(random.pick(&[
+            Bottleneck::None,
+            Bottleneck::Latency,
+            Bottleneck::Latency,
+            bandwidth,
+        ]));
         shard
     }
 

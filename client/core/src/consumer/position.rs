@@ -181,7 +181,8 @@ pub fn resolve<'a>(
 ) -> BoxFuture<'a, Result<BTreeMap<TopicPartition, i64>, Error>> {
     Box::pin(async move {
         let mut offsets = BTreeMap::new();
-        // Looking up the log start offsets checks that the partitions exist, and gives lower bounds.
+        // Looking up the log start offsets checks that the partitions exist, and gives lower
+        // bounds.
         let beginnings =
             cluster.list_offsets(starts.keys().cloned(), OffsetSpec::Beginning, isolation).await;
         let beginnings = all_found(beginnings)?;

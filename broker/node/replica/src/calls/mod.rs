@@ -47,6 +47,7 @@ use synod_paxos::NodeId;
 pub use trim::Trim;
 pub use typed::Call;
 
+use crate::device_budget::DeviceBudget;
 use crate::directory::Directory;
 use crate::messages::ControlMessage;
 use crate::partition::{AppendRequest, DeleteReply, MemoryShare, Partition, PartitionView};
@@ -126,6 +127,7 @@ struct Shared {
     queues: Box<[Mutex<Queue>]>,
     pending: Mutex<Pending>,
     tick_count: AtomicU64,
+    device_budget: DeviceBudget,
     controller: Mutex<controller::Requests>,
 }
 
@@ -143,6 +145,7 @@ impl Calls {
             queues,
             pending,
             tick_count: AtomicU64::new(0),
+            device_budget: DeviceBudget::default(),
             controller: Mutex::default(),
         }))
     }
@@ -153,6 +156,10 @@ impl Calls {
 
     pub fn image(&self) -> Arc<MetadataImage> {
         self.0.parts.transport.image()
+    }
+
+    pub fn device_budget(&self) -> &DeviceBudget {
+        &self.0.device_budget
     }
 
     pub fn wall_ms(&self) -> i64 {

@@ -49,6 +49,8 @@ pub struct PartitionView {
     /// How many ranges of offsets cannot be read.
     corrupt_count: AtomicU64,
     retention_floor: AtomicU64,
+    /// Bytes from producers and to consumers since the last report to the controller.
+    traffic: AtomicU64,
     fence: ArcSwapOption<Fence>,
     schedule: ArcSwapOption<Schedule>,
     /// Connections also write here: they reject batches that never reach the shard.
@@ -86,12 +88,27 @@ impl PartitionView {
             is_intact: AtomicBool::new(false),
             corrupt_count: AtomicU64::new(0),
             retention_floor: AtomicU64::new(u64::MAX),
+            traffic: AtomicU64::new(0),
             fence: ArcSwapOption::empty(),
             schedule: ArcSwapOption::empty(),
             rejections: Mutex::default(),
             waiters: Arc::default(),
             changed: OnceLock::new(),
         }
+    }
+
+    pub(crate) fn note_received(&self, size: u64) {
+        self.metrics.received_size.add(size);
+        self.traffic.fetch_add(size, Ordering::Relaxed);
+    }
+
+    pub fn note_sent(&self, size: u64) {
+        self.metrics.sent_size.add(size);
+        self.traffic.fetch_add(size, Ordering::Relaxed);
+    }
+
+    pub(crate) fn take_traffic(&self) -> u64 {
+        self.traffic.swap(0, Ordering::Relaxed)
     }
 
     pub fn key(&self) -> PartitionKey {

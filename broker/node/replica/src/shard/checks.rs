@@ -74,7 +74,7 @@ impl Shard {
         self.effects.journal.splice(0..0, again);
         let scrub_interval_ms = SCRUB_INTERVAL.as_millis() as u64;
         let due = self.checks.scrub_due_ms.get_or_insert(now.mono_ms + scrub_interval_ms);
-        if now.mono_ms >= *due {
+        if now.mono_ms >= *due && self.disk_jobs.scrubs.is_idle() {
             *due = now.mono_ms + scrub_interval_ms;
             self.scrub();
         }
@@ -108,7 +108,10 @@ impl Shard {
                     match scan {
                         Scan::Compact => self.compact(now)?,
                         Scan::Nominate => self.nominate(),
-                        Scan::TellSizes => self.tell_sizes(now),
+                        Scan::TellSizes => {
+                            self.tell_sizes(now);
+                            self.report_traffic(now);
+                        }
                         Scan::Report => self.outputs.faults = Some(self.faults()),
                     }
                 }

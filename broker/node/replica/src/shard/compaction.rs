@@ -1,7 +1,7 @@
 //! Compacts a shard's partitions one at a time, up to the offsets that the controller decided.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use synod_cluster::controller::Ask;
 use synod_cluster::controller::request::{CompactionReport, DueCompaction, LedPartition};
@@ -17,27 +17,16 @@ use super::leadership::InFlight;
 use super::{Shard, Work};
 use crate::calls::Task;
 use crate::compaction::{Goal, Pass, PassStep};
+use crate::device_budget::DeviceBudget;
 use crate::partition::{Partition, PartitionError};
 
-/// Time after a sync of client records during which compaction yields most CPU and disk time.
-const BUSY_MS: u64 = 200;
-
-/// While clients write, the pause after a step is `REST_FACTOR` times the step's duration, and the
-/// step size is divided by `SHORT_STEP`.
-const REST_FACTOR: u64 = 4;
+/// While clients write, the step size is divided by this.
 const SHORT_STEP: usize = 8;
 
 /// Limits a broker to one compaction pass per [`Lane`] across all shards, because each pass needs
 /// memory for its keys.
 #[derive(Clone, Debug, Default)]
-pub struct CompactionTurn(Arc<Shared>);
-
-#[derive(Debug, Default)]
-struct Shared {
-    are_taken: [AtomicBool; LANES.len()],
-    /// When a shard last had something to sync, in monotonic time.
-    synced_ms: AtomicU64,
-}
+pub struct CompactionTurn(Arc<[AtomicBool; LANES.len()]>);
 
 /// Separates internal topics from client topics. The logs of groups and transactions must stay
 /// short, because their next coordinator replays them. So their compaction neither yields to
@@ -62,22 +51,14 @@ struct Turn(CompactionTurn, Lane);
 
 impl CompactionTurn {
     fn take(&self, lane: Lane) -> Option<Turn> {
-        let was_taken = self.0.are_taken[lane as usize].swap(true, Ordering::AcqRel);
+        let was_taken = self.0[lane as usize].swap(true, Ordering::AcqRel);
         (!was_taken).then(|| Turn(self.clone(), lane))
-    }
-
-    pub(super) fn note_sync(&self, now: Now) {
-        self.0.synced_ms.store(now.mono_ms, Ordering::Relaxed);
-    }
-
-    fn is_busy(&self, now: Now) -> bool {
-        now.mono_ms < self.0.synced_ms.load(Ordering::Relaxed) + BUSY_MS
     }
 }
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        self.0.0.are_taken[self.1 as usize].store(false, Ordering::Release);
+        self.0.0[self.1 as usize].store(false, Ordering::Release);
     }
 }
 
@@ -127,12 +108,12 @@ impl Pace {
     fn poll_step(
         &mut self,
         config: &CompactionConfig,
-        is_busy: bool,
+        budget: Option<&DeviceBudget>,
         now_ms: u64,
     ) -> Option<usize> {
-        let took_ms = (now_ms - self.began_ms).max(1);
-        let rest_ms = if is_busy { REST_FACTOR * took_ms } else { 0 };
-        let rested_ms = *self.rested_ms.get_or_insert(now_ms + rest_ms);
+        let is_busy = budget.is_some_and(|it| it.is_busy(now_ms));
+        let charge = || budget.map_or(now_ms, |it| it.charge(self.began_ms, now_ms));
+        let rested_ms = *self.rested_ms.get_or_insert_with(charge);
         // Each byte is read, and most are written again. The limit may change meanwhile.
         let least_ms = 2000 * self.step_size as u64 / config.size_per_second.max(1);
         if now_ms < *self.due_ms.insert(rested_ms.max(self.began_ms + least_ms)) {
@@ -152,10 +133,6 @@ impl Compactor {
     /// When the next step is due.
     pub(super) fn next_timer_ms(&self) -> Option<u64> {
         self.rounds.iter().filter_map(|round| round.current.as_ref()?.pace.due_ms).min()
-    }
-
-    pub(super) fn turn(&self) -> &CompactionTurn {
-        &self.turn
     }
 
     fn round_of(&mut self, key: PartitionKey) -> Option<&mut Round> {
@@ -245,7 +222,7 @@ impl Shard {
     }
 
     fn resume_pass(&mut self, lane: Lane, now: Now) {
-        let is_busy = lane == Lane::Clients && self.compactor.turn.is_busy(now);
+        let budget = (lane == Lane::Clients).then(|| self.inbox.calls().device_budget());
         let round = &mut self.compactor.rounds[lane as usize];
         let Some(current) = round.current.as_mut().filter(|it| it.pass.is_some()) else { return };
         let Some(partition) = self.partitions.get(&current.key) else {
@@ -253,7 +230,7 @@ impl Shard {
             return;
         };
         let config = partition.view().config().compaction;
-        if let Some(step_size) = current.pace.poll_step(&config, is_busy, now.mono_ms)
+        if let Some(step_size) = current.pace.poll_step(&config, budget, now.mono_ms)
             && let Some(mut pass) = current.pass.take()
         {
             pass.set_step_size(step_size);
@@ -355,10 +332,11 @@ mod tests {
 
     #[test]
     fn pass_runs_at_the_io_limit_with_or_without_client_writes() {
-        for is_busy in [false, true] {
+        let busy = DeviceBudget::default();
+        busy.note_client_write(10_000);
+        for budget in [None, Some(&busy)] {
             let mut pace = Pace::default();
-            let steps =
-                (0..10_000).filter_map(|now| pace.poll_step(&limited(16_000), is_busy, now));
+            let steps = (0..10_000).filter_map(|now| pace.poll_step(&limited(16_000), budget, now));
             assert_eq!(2 * steps.sum::<usize>(), 10 * 16_000);
         }
     }
@@ -366,8 +344,8 @@ mod tests {
     #[test]
     fn raising_the_io_limit_ends_the_current_wait() {
         let mut pace = Pace::default();
-        assert!(pace.poll_step(&limited(1), false, 0).is_some());
-        assert!(pace.poll_step(&limited(1), false, 1_000).is_none());
-        assert!(pace.poll_step(&limited(16_000), false, 1_001).is_some());
+        assert!(pace.poll_step(&limited(1), None, 0).is_some());
+        assert!(pace.poll_step(&limited(1), None, 1_000).is_none());
+        assert!(pace.poll_step(&limited(16_000), None, 1_001).is_some());
     }
 }

@@ -28,9 +28,6 @@ const PART_US: u64 = 2_500;
 /// Minimum and maximum timeout of a copy request, after which another replica is tried.
 const TIMEOUT_MS: (u64, u64) = (200, 6_400);
 
-/// Time after a client's batch during which the broker counts as busy.
-const BUSY_MS: u64 = 200;
-
 /// A broker's copy rate limiters, shared by all its shards.
 #[derive(Clone, Debug, Default)]
 pub struct CopyBudgets(Arc<Budgets>);
@@ -39,7 +36,6 @@ pub struct CopyBudgets(Arc<Budgets>);
 struct Budgets {
     giving: Budget,
     taking: Budget,
-    busy_until_ms: AtomicU64,
 }
 
 /// Time (µs) and size of the latest copied data, separately for throttled and other topics.
@@ -53,10 +49,9 @@ struct Pace<'a> {
     rate: u64,
 }
 
-impl Budgets {
-    fn pace<'a>(&self, budget: &'a Budget, rate: CopyRate, now: Now) -> Pace<'a> {
-        let is_busy = now.mono_ms < self.busy_until_ms.load(Relaxed);
-        let (at_us, owed) = &budget.0[usize::from(rate.throttled < rate.beside_clients)];
+impl Budget {
+    fn pace(&self, rate: CopyRate, is_busy: bool) -> Pace<'_> {
+        let (at_us, owed) = &self.0[usize::from(rate.throttled < rate.beside_clients)];
         let rate = if is_busy { rate.beside_clients.min(rate.throttled) } else { rate.throttled };
         Pace { at_us, owed, rate: rate.max(1) }
     }
@@ -207,27 +202,29 @@ impl Shard {
     /// Serves and sends copy requests as far as the budgets allow.
     pub(super) fn copy(&mut self, now: Now) -> Result<(), PartitionError> {
         if std::mem::take(&mut self.copier.is_busy) {
-            self.copier.budgets.0.busy_until_ms.store(now.mono_ms + BUSY_MS, Relaxed);
+            self.calls().device_budget().note_client_write(now.mono_ms);
         }
-        self.copier.next_timer_ms = [self.give(now)?, self.take(now)?].into_iter().flatten().min();
+        let is_busy = self.calls().device_budget().is_busy(now.mono_ms);
+        self.copier.next_timer_ms =
+            [self.give(is_busy, now)?, self.take(is_busy, now)?].into_iter().flatten().min();
         Ok(())
     }
 
     /// Serves queued copy requests. If any is throttled, returns the time to try again.
-    fn give(&mut self, now: Now) -> Result<Option<u64>, PartitionError> {
+    fn give(&mut self, is_busy: bool, now: Now) -> Result<Option<u64>, PartitionError> {
         let (budgets, mut again_ms) = (&self.copier.budgets.0, None);
         // Responses that had to wait for the disk are charged when they are sent.
         for Outgoing { message, .. } in &self.effects.messages {
             if let Message::Learned(_) = message.message
                 && let Some(partition) = self.partitions.get(&message.key)
             {
-                let pace = budgets.pace(&budgets.giving, partition.view().config().giving, now);
+                let pace = budgets.giving.pace(partition.view().config().giving, is_busy);
                 pace.charge(message.payload_size(), now);
             }
         }
         for (from, mut message) in std::mem::take(&mut self.copier.questions) {
             let Some(partition) = self.partitions.activate(&message.key) else { continue };
-            let pace = budgets.pace(&budgets.giving, partition.view().config().giving, now);
+            let pace = budgets.giving.pace(partition.view().config().giving, is_busy);
             if let Some(at) = pace.wait_ms(now) {
                 again_ms = Some(again_ms.map_or(at, |other| at.min(other)));
                 self.copier.questions.push_back((from, message));
@@ -245,7 +242,7 @@ impl Shard {
     }
 
     /// Sends this shard's copy requests. If any is throttled, returns the time to try again.
-    fn take(&mut self, now: Now) -> Result<Option<u64>, PartitionError> {
+    fn take(&mut self, is_busy: bool, now: Now) -> Result<Option<u64>, PartitionError> {
         let (budgets, image) = (&self.copier.budgets.0, self.reconciler.image());
         self.copier
             .copies
@@ -255,7 +252,7 @@ impl Shard {
             let (partition, entry) =
                 (self.partitions.activate(key), image.partition(TopicId::of(*key), key.partition));
             let (Some(partition), Some(entry)) = (partition, entry) else { continue };
-            let pace = budgets.pace(&budgets.taking, partition.view().config().taking, now);
+            let pace = budgets.taking.pace(partition.view().config().taking, is_busy);
             let replica = partition.replica();
             copy.note_answer(replica.log_end(), &pace, now);
             if !replica.is_learning()
@@ -293,10 +290,10 @@ mod tests {
         let budgets = Budgets::default();
         let copied = |second: u64, throttled| {
             let rate = CopyRate { throttled, beside_clients: 50_000_000 };
-            let mut size = 0;
+            let (mut size, is_busy) = (0, second > 3);
             for mono_ms in second * 1_000..(second + 1) * 1_000 {
                 let now = Now { mono_ms, ..Now::default() };
-                let pace = budgets.pace(&budgets.giving, rate, now);
+                let pace = budgets.giving.pace(rate, is_busy);
                 while pace.wait_ms(now).is_none() {
                     pace.charge(10_000, now);
                     size += 10_000;
@@ -305,7 +302,6 @@ mod tests {
             size / 1_000_000
         };
         assert_eq!([copied(1, 1), copied(2, 3_000_000), copied(3, 80_000_000)], [0, 3, 80]);
-        budgets.busy_until_ms.store(u64::MAX, Relaxed);
         assert_eq!([copied(5, u64::MAX), copied(6, 3_000_000)], [50, 3]);
     }
 }

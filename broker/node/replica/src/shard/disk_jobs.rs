@@ -1,25 +1,100 @@
-//! Starts the replicas' log changes and cold reads. Jobs that no client waits for run a few at a
-//! time, so that thousands of them cannot fill the threads' queues.
+//! Starts the replicas' log changes, cold reads and scrubs. Jobs that no client waits for run one
+//! at a time, so that thousands of them cannot fill the threads' queues.
 
 use std::collections::VecDeque;
 
-use synod_cluster::limits::SHARD_BLOCKING_THREADS;
+use synod_log::jobs::BackgroundJob;
 use synod_log::key::PartitionKey;
 
 use super::{Shard, Sync, Work};
+use crate::device_budget::DeviceBudget;
 use crate::metadata_quorum::METADATA_KEY;
-use crate::partition::{ChangeDone, PartitionError, ReadJob};
+use crate::partition::{ChangeDone, Partition, PartitionError, ReadJob};
 
-/// Limit for reads for lagging followers. It leaves half of the blocking threads to consumers and
-/// elections.
-const MAX_READS: usize = SHARD_BLOCKING_THREADS / 2;
+/// Batches that stay undecided for this long are waiting for the lagging follower.
+const STALL_MS: u64 = 250;
 
 #[derive(Debug, Default)]
 pub(super) struct DiskJobs {
     /// At most one for each replica.
-    catch_up: VecDeque<(PartitionKey, ReadJob)>,
-    reads_in_flight: usize,
+    catch_up: Paced<CatchUp>,
+    pub(super) scrubs: Paced<BackgroundJob>,
     changes_in_flight: usize,
+}
+
+/// Jobs that run one at a time, within the [`DeviceBudget`].
+#[derive(Debug)]
+pub(super) struct Paced<J> {
+    waiting: VecDeque<(PartitionKey, J)>,
+    running: Option<PartitionKey>,
+    /// When the last job began, until it is charged.
+    began_ms: Option<u64>,
+    due_ms: u64,
+}
+
+impl<J> Default for Paced<J> {
+    fn default() -> Self {
+        Paced { waiting: VecDeque::new(), running: None, began_ms: None, due_ms: 0 }
+    }
+}
+
+impl<J> Paced<J> {
+    /// A job that `is_urgent` ends the pause, and is not charged.
+    fn poll(
+        &mut self,
+        budget: &DeviceBudget,
+        now_ms: u64,
+        is_urgent: impl Fn(&(PartitionKey, J)) -> bool,
+    ) -> Option<(PartitionKey, J)> {
+        if self.running.is_some() {
+            return None;
+        }
+        if let Some(began_ms) = self.began_ms.take() {
+            self.due_ms = budget.charge(began_ms, now_ms);
+        }
+        let is_due = now_ms >= self.due_ms;
+        let next =
+            self.waiting.remove(self.waiting.iter().position(|it| is_due || is_urgent(it))?)?;
+        (self.running, self.began_ms) = (Some(next.0), is_due.then_some(now_ms));
+        Some(next)
+    }
+
+    pub(super) fn note_end(&mut self, key: PartitionKey) {
+        self.running.take_if(|it| *it == key);
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.running.is_none() && self.waiting.is_empty()
+    }
+
+    fn next_timer_ms(&self) -> Option<u64> {
+        (self.running.is_none() && !self.waiting.is_empty()).then_some(self.due_ms)
+    }
+}
+
+/// A read for a lagging follower, with the time and the log's end when it was requested.
+#[derive(Debug)]
+struct CatchUp {
+    job: ReadJob,
+    since_ms: u64,
+    end: u64,
+}
+
+impl CatchUp {
+    /// Whether a longer pause would delay clients, or keep the follower from ever catching up.
+    fn is_urgent(&self, partition: &Partition, now_ms: u64) -> bool {
+        let view = partition.view();
+        !partition.is_ready()
+            || now_ms >= self.since_ms + STALL_MS && view.high_watermark() < self.end
+            || view.log_end() > self.end
+                && 2 * view.log().size_from(self.end) >= self.job.size as u64
+    }
+}
+
+impl DiskJobs {
+    pub(super) fn next_timer_ms(&self) -> Option<u64> {
+        self.catch_up.next_timer_ms().into_iter().chain(self.scrubs.next_timer_ms()).min()
+    }
 }
 
 impl Shard {
@@ -37,14 +112,27 @@ impl Shard {
         }
     }
 
-    pub(super) fn start_reads(&mut self) {
-        let (reads, DiskJobs { catch_up, reads_in_flight, .. }) =
-            (&mut self.effects.reads, &mut self.disk_jobs);
-        catch_up.extend(reads.extract_if(.., |(key, job)| job.is_catch_up && *key != METADATA_KEY));
-        let free = MAX_READS.saturating_sub(*reads_in_flight + reads.len());
-        reads.extend(catch_up.drain(..free.min(catch_up.len())));
-        *reads_in_flight += reads.len();
-        self.outputs.work.extend(reads.drain(..).map(|(key, job)| Work::Read(key, job)));
+    pub(super) fn start_reads(&mut self, now_ms: u64) {
+        let DiskJobs { catch_up, scrubs, .. } = &mut self.disk_jobs;
+        let (budget, work) = (self.inbox.calls().device_budget(), &mut self.outputs.work);
+        for (key, job) in self.effects.reads.drain(..) {
+            if job.is_catch_up && key != METADATA_KEY {
+                let (since_ms, end) = (now_ms, job.log.end());
+                catch_up.waiting.push_back((key, CatchUp { job, since_ms, end }));
+            } else {
+                work.push(Work::Read(key, job));
+            }
+        }
+        let is_urgent = |(key, read): &(_, CatchUp)| {
+            self.partitions.get(key).is_none_or(|it| read.is_urgent(it, now_ms))
+        };
+        if let Some((key, CatchUp { job, .. })) = catch_up.poll(budget, now_ms, is_urgent) {
+            work.push(Work::Read(key, ReadJob { is_catch_up: budget.is_busy(now_ms), ..job }));
+        }
+        scrubs.waiting.extend(self.effects.background.extract_if(.., |it| it.1.is_scrub()));
+        // A replica is reopened only after all its jobs.
+        let has_ended = |(key, _): &_| self.partitions.get(key).is_none_or(Partition::has_ended);
+        work.extend(scrubs.poll(budget, now_ms, has_ended).map(|it| Work::Maintenance(it.0, it.1)));
     }
 
     pub(super) fn handle_changed(
@@ -57,7 +145,7 @@ impl Shard {
     }
 
     pub(super) fn handle_read_done(&mut self, key: PartitionKey) -> Result<(), PartitionError> {
-        self.disk_jobs.reads_in_flight -= 1;
+        self.disk_jobs.catch_up.note_end(key);
         self.partition(key).map_or(Ok(()), |(it, effects)| it.handle_read_done(effects))
     }
 }

@@ -39,6 +39,7 @@ mod reopen;
 mod requests;
 mod services;
 mod sizes;
+mod syncs;
 #[cfg(test)]
 mod tests;
 mod ticks;
@@ -78,7 +79,7 @@ use crate::memory::Budget;
 use crate::metadata_quorum::{Control, METADATA_KEY};
 use crate::partition::{Effects, Partition, PartitionError, Produced};
 use crate::topic_metrics::TopicsMetrics;
-pub use crate::write_policy::{PARTITIONS_PER_SHARD, shard_of};
+pub use crate::write_policy::{Bottleneck, PARTITIONS_PER_SHARD, shard_of};
 
 /// The arguments of [`Shard::new`].
 #[derive(Debug)]
@@ -155,9 +156,7 @@ pub struct Shard {
     appends: Vec<Produced>,
     pause: pause::Pause,
     wal: Wal,
-    has_slow_syncs: bool,
-    /// The partition that may have several syncs in flight.
-    overlapped: Option<PartitionKey>,
+    syncs: syncs::Syncs,
     compactor: Compactor,
     copier: copying::Copier,
     disk_jobs: disk_jobs::DiskJobs,
@@ -192,8 +191,7 @@ impl Shard {
             appends: Vec::new(),
             pause: pause::Pause::default(),
             wal: parts.wal,
-            has_slow_syncs: false,
-            overlapped: None,
+            syncs: syncs::Syncs::default(),
             compactor: Compactor::new(parts.compaction_turn),
             copier: copying::Copier::new(parts.copy_budgets),
             disk_jobs: disk_jobs::DiskJobs::default(),
@@ -243,16 +241,16 @@ impl Shard {
     /// The operation failed permanently.
     pub fn handle_done(&mut self, done: Done) -> Result<(), PartitionError> {
         match done {
-            Done::Synced(key, done) => {
-                if let Some((partition, effects)) = self.partition(key) {
-                    partition.handle_synced(done, effects)?;
-                }
-            }
+            Done::Synced(key, done) => self.handle_synced(key, done)?,
+            Done::GroupSynced(all) => self.handle_group_synced(all)?,
             Done::Changed(key, done) => self.handle_changed(key, *done)?,
             Done::Read(key) => self.handle_read_done(key)?,
             Done::Wal(done) => self.handle_wal_done(done)?,
             Done::Prepared(prepared) => self.wal.handle_prepared(prepared)?,
             Done::Maintenance(key, done) => {
+                if done.is_scrub() {
+                    self.disk_jobs.scrubs.note_end(key);
+                }
                 if done.is_segment_sync() {
                     self.wal.handle_segments_synced(key);
                 }
@@ -377,6 +375,7 @@ impl Shard {
             self.attachments.next_timer_ms(),
             self.compactor.next_timer_ms(),
             self.copier.next_timer_ms,
+            self.disk_jobs.next_timer_ms(),
             self.pause.deadline_ms,
         ];
         timers.into_iter().flatten().min()

@@ -46,11 +46,8 @@ impl Shard {
         self.free_wal_files();
         self.invalidate_wal_entries()?;
         self.gather_syncs();
-        if !self.outputs.syncs.is_empty() {
-            self.compactor.turn().note_sync(now);
-        }
         self.start_changes();
-        self.start_reads();
+        self.start_reads(now.mono_ms);
         self.resign(now);
         let effects = &mut self.effects;
         let outputs = &mut self.outputs;

@@ -21,6 +21,8 @@ use crate::partition::{ChangeDone, ChangeJob, ReadJob};
 pub enum Sync {
     /// A sync of one partition's log.
     Log(PartitionKey, SyncJob),
+    /// A sync of several logs, with [`SyncJob::run_group`].
+    Group(Vec<(PartitionKey, SyncJob)>),
     /// A WAL sync shared by several appends.
     Round(WalRound),
     /// A change of one log that syncs, such as a truncation.
@@ -58,6 +60,7 @@ pub enum Work {
 #[derive(Debug)]
 pub enum Done {
     Synced(PartitionKey, SyncDone),
+    GroupSynced(Vec<(PartitionKey, SyncDone)>),
     Wal(WalDone),
     Changed(PartitionKey, Box<ChangeDone>),
     Read(PartitionKey),
@@ -79,6 +82,7 @@ impl Sync {
     pub fn size(&self) -> usize {
         match self {
             Sync::Log(_, job) => job.size(),
+            Sync::Group(jobs) => jobs.iter().map(|it| it.1.size()).sum(),
             Sync::Round(_) => 0,
             // Not known, so it counts as large.
             Sync::Change(..) => 1 << 30,
@@ -89,6 +93,7 @@ impl Sync {
     pub fn run(self) -> Done {
         match self {
             Sync::Log(key, job) => Done::Synced(key, job.run()),
+            Sync::Group(jobs) => Done::GroupSynced(SyncJob::run_group(jobs)),
             Sync::Round(round) => Done::Wal(round.run()),
             Sync::Change(key, job) => Done::Changed(key, Box::new(job.run())),
         }

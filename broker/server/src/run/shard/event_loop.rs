@@ -246,8 +246,7 @@ impl EventLoop {
     pub(super) fn handle_event(&mut self, event: Event) -> Result<(), PartitionError> {
         match event {
             Event::Synced(report) => {
-                self.syncs.note(report.took);
-                self.shard.set_has_slow_syncs(self.syncs.times.are_slow());
+                self.note_sync(report.took, matches!(report.result, Ok(Done::Wal(_))));
                 self.broker.metrics().syncs.record(report.took);
                 self.shard.handle_done(report.result?)
             }

@@ -1,10 +1,12 @@
 //! Runs a shard's syncs, in the thread pool or inline.
 
+use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
+use synod_log::os::written_size;
 use synod_log::sync::JobReport;
 use synod_node::partition::PartitionError;
-use synod_node::shard::Sync;
+use synod_node::shard::{Bottleneck, Sync};
 
 use super::event_loop::EventLoop;
 use super::events::Event;
@@ -13,22 +15,34 @@ use super::write_policy::{SyncThread, SyncTimes};
 /// The syncs of one shard.
 #[derive(Debug, Default)]
 pub(super) struct Syncs {
-    pub(super) times: SyncTimes,
+    times: SyncTimes,
     /// The turn's only sync, if it may run inline.
     lone: Option<Sync>,
     /// Number of syncs in flight. A further sync would queue behind them on the disk.
     out: usize,
-}
-
-impl Syncs {
-    /// Handles the end of a sync.
-    pub(super) fn note(&mut self, took: Duration) {
-        self.out = self.out.saturating_sub(1);
-        self.times.note(took);
-    }
+    /// Bytes of the groups that began since the last sync ended.
+    group_size: usize,
 }
 
 impl EventLoop {
+    /// Handles the end of a sync, and updates the shard's view of the device.
+    pub(super) fn note_sync(&mut self, took: Duration, is_of_wal: bool) {
+        let Syncs { times, out, group_size, .. } = &mut self.syncs;
+        *out = out.saturating_sub(1);
+        times.note(took);
+        let mut bandwidth = self.storage.bandwidth.lock().unwrap_or_else(PoisonError::into_inner);
+        bandwidth.note_group(std::mem::take(group_size));
+        if is_of_wal {
+            bandwidth.note_wal_sync(took);
+        }
+        let is_queued = times.recent.is_some_and(|it| bandwidth.is_queued(it));
+        self.shard.set_bottleneck(match bandwidth.operation_size(Instant::now(), written_size()) {
+            Some(operation_size) => Bottleneck::Bandwidth { operation_size },
+            None if times.are_slow() && !is_queued => Bottleneck::Latency,
+            None => Bottleneck::None,
+        });
+    }
+
     /// Starts the turn's syncs, or keeps a single one for [`EventLoop::sync_here`].
     pub(super) fn start_syncs(&mut self) {
         let syncs = &mut self.shard.outputs().syncs;
@@ -36,6 +50,8 @@ impl EventLoop {
             return;
         }
         let size: usize = syncs.iter().map(Sync::size).sum();
+        let groups = syncs.iter().filter(|it| matches!(it, Sync::Group(_)));
+        self.syncs.group_size += groups.map(Sync::size).sum::<usize>();
         let is_alone = syncs.len() == 1 && self.syncs.out == 0;
         if self.syncs.times.choose(is_alone, size, Instant::now()) == SyncThread::Shard {
             self.syncs.lone = syncs.pop();

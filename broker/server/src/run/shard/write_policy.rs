@@ -14,8 +14,8 @@ const QUICK_SYNC: Duration = Duration::from_micros(300);
 /// Most unsynced bytes for a sync that runs on the shard's own thread.
 const QUICK_SYNC_SIZE: usize = 128 << 10;
 
-/// If no sync is quicker than this, the syncs of a log may overlap.
-const SLOW_SYNC: Duration = Duration::from_millis(1);
+/// If no sync is quicker than this, the syncs of a file may overlap.
+pub(super) const SLOW_SYNC: Duration = Duration::from_millis(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SyncThread {
@@ -27,7 +27,7 @@ pub(super) enum SyncThread {
 #[derive(Debug, Default)]
 pub(super) struct SyncTimes {
     /// Moving average of the sync duration; `None` before the first sync.
-    recent: Option<Duration>,
+    pub(super) recent: Option<Duration>,
     /// Duration of the fastest recent syncs, which depends little on load.
     quickest: Option<Duration>,
     /// When a sync was last requested.

@@ -157,15 +157,19 @@ impl Durability {
         self.cut.take_if(|it| it.waits_for == ended).map(|it| it.cut)
     }
 
-    /// The next sync job. It may use the WAL only if the mark is not beyond the segments' synced
-    /// end, because the batches that a startup replays must lie beyond the mark.
     pub(super) fn poll_sync(&mut self, log: &mut LazyLog) -> Option<SyncJob> {
         let job = log.poll_sync()?;
-        if self.mark.wanted > log.segment_synced_end() || self.cut.is_some() {
-            return Some(job.without_wal());
-        }
+        Some(if self.may_use_wal(log) { self.offer_to_wal(job) } else { job.without_wal() })
+    }
+
+    /// The batches that a startup replays must lie beyond the mark.
+    pub(super) fn may_use_wal(&self, log: &LazyLog) -> bool {
+        self.mark.wanted <= log.segment_synced_end() && self.cut.is_none()
+    }
+
+    pub(super) fn offer_to_wal(&mut self, job: SyncJob) -> SyncJob {
         self.may_be_in_wal |= job.is_wal_eligible();
-        Some(if self.marks == Marks::BeforeAnswers { job.as_sole_copy() } else { job })
+        if self.marks == Marks::BeforeAnswers { job.as_sole_copy() } else { job }
     }
 }
 

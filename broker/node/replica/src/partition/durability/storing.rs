@@ -7,6 +7,7 @@ use synod_log::jobs::{BackgroundDone, SyncDone, SyncJob};
 use synod_log::journal::{JournalRecord, PersistedPromise};
 use synod_log::key::PartitionKey;
 
+use super::Marks;
 use super::change::{Change, ChangeDone, ChangeJob, JobResult};
 use super::writes::{Cut, Write};
 use crate::partition::{Effects, EndReason, Partition, PartitionError};
@@ -196,6 +197,30 @@ impl Partition {
         let job = self.ended.is_none().then(|| self.log.poll_overlapping_sync())??;
         self.jobs_out += 1;
         Some(job)
+    }
+
+    /// As [`Log::poll_overlapping_append`](synod_log::Log::poll_overlapping_append).
+    pub(crate) fn poll_overlapping_append(&mut self, count: usize) -> Option<SyncJob> {
+        let job = self.may_sync_more().then(|| self.log.poll_overlapping_append(count))??;
+        self.jobs_out += 1;
+        Some(self.durability.offer_to_wal(job))
+    }
+
+    /// As [`Log::extend_sync`](synod_log::Log::extend_sync).
+    pub(crate) fn extend_sync(&mut self, job: &mut SyncJob) {
+        // A replica that has become the only one needs a protected frame for its new batches.
+        let is_sole = self.durability.marks == Marks::BeforeAnswers && job.is_wal_eligible();
+        if self.may_sync_more() && is_sole == job.is_sole_copy() {
+            self.log.extend_sync(job);
+        }
+    }
+
+    fn may_sync_more(&self) -> bool {
+        self.ended.is_none() && !self.log.is_lent() && self.durability.may_use_wal(&self.log)
+    }
+
+    pub(crate) fn average_sync_size(&self) -> u64 {
+        if self.log.is_lent() { 0 } else { self.log.average_sync_size() }
     }
 
     /// Requests a background sync of the segments up to `end`, or up to the durable end if that is

@@ -147,7 +147,7 @@ impl Partition {
         Ok(self.write_ahead(batch, written)?.map(|(base_offset, end)| {
             self.view.rejections().handle_appended(&header);
             let metrics = self.view.metrics();
-            metrics.received_size.add(header.size() as u64);
+            self.view.note_received(header.size() as u64);
             metrics.received_records.add(header.record_count().unsigned_abs().into());
             Stored { base_offset, end, log_append_time }
         }))

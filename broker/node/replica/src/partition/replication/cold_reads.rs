@@ -19,6 +19,9 @@ pub struct ReadJob {
 impl ReadJob {
     /// Loads the range. Blocks.
     pub fn run(self) {
+        if self.is_catch_up {
+            return self.log.load_in_background(self.from, self.size);
+        }
         self.log.prefetch(self.from, self.size);
         self.log.load(self.from, self.size);
     }

@@ -216,7 +216,7 @@ impl Partition {
         if self.log.is_lent() {
             return false;
         }
-        let is_catch_up = size > 0 && self.is_ready();
+        let is_catch_up = size > 0 && self.is_ready() && self.in_sync.is_majority_enough();
         let (log, cold) = (self.view.log(), &mut self.transit.cold_reads);
         let (from, size) = (from.max(log.start()), usize::try_from(size).unwrap_or(usize::MAX));
         if cold.loaded.is_some_and(|it| it.0 == from && it.1 >= size) || log.is_resident(from, size)
@@ -246,7 +246,9 @@ impl Partition {
         // Step first: a deferred read may depend on appends that were also deferred.
         self.step(effects)?;
         for (to, message) in std::mem::take(&mut self.transit.cold_reads.messages) {
-            if self.ended.is_none() {
+            // The reads for an earlier ballot would delay the messages of this one.
+            let is_stale = matches!(&message, Message::Accept(it) if it.ballot < self.ballot());
+            if self.ended.is_none() && !is_stale {
                 self.send(to, message, effects);
             }
         }

@@ -383,7 +383,7 @@ async fn read(
         Ok(None) => Ok(answer),
         Ok(Some((slice, found))) => {
             view.metrics().fetch_requests.add(1);
-            view.metrics().sent_size.add(slice.size() as u64);
+            view.note_sent(slice.size() as u64);
             view.metrics().sent_records.add(slice.next_offset.saturating_sub(from));
             if let Some(aborted) = &mut answer.aborted_transactions {
                 let found = batches::aborted_in(&slice.batches, &found);

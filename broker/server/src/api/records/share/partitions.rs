@@ -251,7 +251,7 @@ fn described(error: QueueError) -> (ErrorCode, Option<Str>) {
 fn count_sent(view: &PartitionView, acquired: &Acquired) {
     let metrics = view.metrics();
     metrics.fetch_requests.add(1);
-    metrics.sent_size.add(acquired.batches.iter().map(|it| it.len() as u64).sum());
+    view.note_sent(acquired.batches.iter().map(|it| it.len() as u64).sum());
     metrics.sent_records.add(acquired.record_count());
 }
 
