@@ -108,6 +108,14 @@ impl App {
         }
         let handler;
         (handler, *params) = routes::find(head.method.as_str(), path)?;
+        if guard::header(head, "content-encoding")
+            .is_some_and(|it| ["gzip", "deflate", "br", "zstd"].contains(&it))
+        {
+            return Err(Problem::new(
+                415,
+                "Content-Encoding is not supported; send the body as it is",
+            ));
+        }
         let (bytes, budget) = self.read_body(body, is_public).await?;
         if is_form(head) {
             params.0.extend(Params::parse(&bytes)?.0);

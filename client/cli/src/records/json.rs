@@ -8,8 +8,11 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use serde::de::{Deserialize, Deserializer, Error as _, IgnoredAny};
 use serde::ser::{Serialize, SerializeMap, Serializer};
+use serde_json::value::RawValue;
 use synod_client_core::consumer::ConsumerRecord;
 use synod_client_core::producer::Receipt;
+
+use super::json_text::tokens;
 
 #[derive(serde::Serialize)]
 struct Line<'a> {
@@ -147,21 +150,25 @@ fn explain(error: serde_json::Error) -> String {
     format!("not a record in the format of consume --json: {reason}, column {column}")
 }
 
-#[derive(serde::Deserialize)]
-#[serde(untagged, expecting = "expected a string, null or {\"base64\": \"…\"}")]
-enum GivenContent {
-    Text(String),
-    Bytes { base64: String },
-}
-
+/// Any JSON but a string, null and `{"base64": "…"}` is stored as its compact text.
 fn content<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Bytes>, D::Error> {
-    Ok(match Option::deserialize(deserializer)? {
-        None => None,
-        Some(GivenContent::Text(text)) => Some(text.into()),
-        Some(GivenContent::Bytes { base64 }) => {
-            Some(BASE64.decode(base64).map_err(D::Error::custom)?.into())
-        }
-    })
+    #[derive(serde::Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Binary {
+        base64: String,
+    }
+    let Some(json) = Option::<&RawValue>::deserialize(deserializer)?.map(RawValue::get) else {
+        return Ok(None);
+    };
+    Ok(Some(if json.starts_with('"') {
+        serde_json::from_str::<String>(json).map_err(D::Error::custom)?.into()
+    } else if json.starts_with('{')
+        && let Ok(Binary { base64 }) = serde_json::from_str(json)
+    {
+        BASE64.decode(base64).map_err(D::Error::custom)?.into()
+    } else {
+        String::from_iter(tokens(json)).into()
+    }))
 }
 
 fn headers<'de, D: Deserializer<'de>>(
@@ -211,7 +218,6 @@ mod tests {
         }
         for (line, word) in [
             (r#"{"key": "a"}"#, "missing field `value`"),
-            (r#"{"value": 3}"#, "expected a string"),
             (r#"{"value": {"base64": "?"}}"#, "column"),
             (r#"{"value": null, "vlaue": 3}"#, "vlaue"),
             (r#"{"value": null, "partition": "x"}"#, "expected i32"),

@@ -41,6 +41,12 @@ pub(super) fn children(mut rest: &str) -> impl Iterator<Item = (Option<&str>, &s
     })
 }
 
+/// The punctuation marks, strings and literals.
+pub fn tokens(json: &str) -> impl Iterator<Item = &str> {
+    let mut rest = json.trim_ascii();
+    std::iter::from_fn(move || Some(take_token(&mut rest)).filter(|it| !it.is_empty()))
+}
+
 fn take_value<'a>(rest: &mut &'a str) -> &'a str {
     let (all, mut depth) = (*rest, 0);
     loop {

@@ -1,5 +1,6 @@
 //! The record formats, filters and schema decoding that the command line shares with the console.
 
+mod body;
 mod filter;
 #[cfg(test)]
 pub(crate) mod fixtures;
@@ -14,9 +15,10 @@ pub(crate) mod shape;
 use std::io;
 use std::sync::Arc;
 
+pub use body::{BodyFormat, parse_body};
 use bytes::Bytes;
 pub use filter::Filter;
-pub use json_text::indent;
+pub use json_text::{indent, tokens};
 pub use registry::{DecodeError, Decoded, Registry};
 use synod_client_core::consumer::{ConsumerRecord, Start};
 use synod_client_core::producer::{ProducerRecord, Receipt};
@@ -29,38 +31,6 @@ use crate::arguments::offset_argument;
 /// The valid forms.
 pub fn parse_position(text: &str) -> Result<Start, String> {
     offset_argument::parse(text)
-}
-
-/// Parses the input of `produce --json` into records and their line numbers.
-///
-/// # Errors
-/// The first invalid line and the reason.
-pub fn parse_lines(
-    topic: Arc<str>,
-    partition: Option<i32>,
-    input: &Bytes,
-    max_lines: usize,
-) -> Result<Vec<(usize, ProducerRecord)>, String> {
-    let mut shape = shape::Shape::json_lines(topic, partition);
-    let text = input.strip_prefix("\u{feff}".as_bytes()).unwrap_or(input);
-    let mut lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
-    // Records below a title or a comment would be written as plain values.
-    if lines.next().is_some_and(|first| !first.starts_with(b"{"))
-        && lines.next().is_some_and(|second| json::is_record(second) == Ok(true))
-    {
-        return Err("line 1: it is not a record, but line 2 is".into());
-    }
-    let mut records = Vec::new();
-    for (number, line) in (1..).zip(text.split_inclusive(|byte| *byte == b'\n')) {
-        if number > max_lines {
-            return Err(format!("more than {max_lines} lines"));
-        }
-        let line = line.strip_suffix(b"\r\n").or(line.strip_suffix(b"\n")).unwrap_or(line);
-        let record = shape.record(input.slice_ref(line));
-        let record = record.map_err(|reason| format!("line {number}: {reason}"))?;
-        records.extend(record.map(|record| (number, record)));
-    }
-    Ok(records)
 }
 
 /// Appends a record as a line of `consume --json`.
@@ -84,20 +54,4 @@ pub fn write_matched_receipt(out: &mut Vec<u8>, receipt: &Receipt, matched: Opti
 /// Bytes of the keys, values and headers of these records.
 pub fn size_of(records: &[ConsumerRecord]) -> usize {
     records.iter().map(ConsumerRecord::size).sum()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn records_below_a_comment_are_an_error_and_not_plain_values() {
-        let count =
-            |text: &'static str| parse_lines("t".into(), None, &text.into(), 9).map(|it| it.len());
-        assert_eq!(
-            count("# orders\n{\"value\": \"a\"}\n").unwrap_err(),
-            "line 1: it is not a record, but line 2 is"
-        );
-        assert_eq!((count("a\nb\n"), count("{\"id\": 1}\n{\"value\": 2}")), (Ok(2), Ok(2)));
-    }
 }

@@ -12,6 +12,8 @@ use super::json::{self, Given};
 pub(crate) enum Form {
     /// Values, perhaps with keys.
     Plain,
+    /// Values, by the first piece. That may also be a title or a comment above records.
+    Text,
     /// What `consume --json` prints.
     Json,
 }
@@ -30,21 +32,20 @@ pub(crate) struct Shape {
 }
 
 impl Shape {
-    /// The shape of `produce --json` with no other option but `--partition`.
-    pub(crate) fn json_lines(topic: Arc<str>, partition: Option<i32>) -> Self {
-        Self { topic, partition, ..Self::default() }
-    }
-
     /// `None`: an empty line between records in JSON.
     pub(crate) fn record(&mut self, piece: Bytes) -> Result<Option<ProducerRecord>, String> {
         let form = match self.form {
             Some(form) => form,
             None if json::is_record(&piece)? => Form::Json,
-            None => Form::Plain,
+            None if piece.trim_ascii().starts_with(b"{") => Form::Plain,
+            None => Form::Text,
         };
         self.form = Some(form);
         let given = match form {
-            Form::Plain => self.plain(piece),
+            Form::Text if json::is_record(&piece) == Ok(true) => {
+                return Err("it is a record, but line 1 is not".into());
+            }
+            Form::Plain | Form::Text => self.plain(piece),
             Form::Json if piece.trim_ascii().is_empty() => return Ok(None),
             Form::Json => json::parse_record(&piece)?,
         };

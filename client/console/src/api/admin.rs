@@ -1,7 +1,7 @@
 //! Serves the administrative endpoints: turns a request into a command line, and runs it.
 
 use serde_json::{Map, Value, json};
-use synod_client::cli::{CommandError, CommandLine, CommandOutput, Parameter};
+use synod_client::cli::{CommandError, CommandLine, CommandOutput, Parameter, text_of_file};
 
 use super::endpoints::{ENDPOINTS, Endpoint, field_name};
 use crate::request::{Params, Request};
@@ -87,10 +87,12 @@ fn parse_body(body: &[u8]) -> Result<Map<String, Value>, Problem> {
     if body.len() > BODY_SIZE {
         return Err(Problem::new(413, format!("the body exceeds {BODY_SIZE} bytes")));
     }
-    if body.trim_ascii().is_empty() {
+    let body =
+        text_of_file(body).map_err(|error| Problem::bad_request(format!("the body: {error}")))?;
+    if body.trim().is_empty() {
         return Ok(Map::new());
     }
-    serde_json::from_slice(body)
+    serde_json::from_str(&body)
         .map_err(|error| Problem::bad_request(format!("the body is not a JSON object: {error}")))
 }
 

@@ -4,6 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
+use synod_client::cli::text_of_file;
 use synod_client::wire::duration::{SECOND, parse_duration};
 use synod_client::wire::jobs::{
     Job, JobError, Jobs, MAX_LOCK_MS, NewJob, Outcome, Queue, ReceiveOptions,
@@ -103,11 +104,8 @@ impl Fields {
         let malformed = |why: &str| {
             Problem::bad_request(format!("the body must be a JSON object in UTF-8: {why}"))
         };
-        let object: Map<_, _> = match body
-            .strip_prefix("\u{feff}".as_bytes())
-            .unwrap_or(body)
-            .trim_ascii()
-        {
+        let body = text_of_file(body).map_err(|error| malformed(&error.to_string()))?;
+        let object: Map<_, _> = match body.trim().as_bytes() {
             [] => Map::new(),
             body if body.len() > FIELDS_SIZE => return Err(malformed("it is larger than 64 KiB")),
             body => serde_json::from_slice(body).map_err(|error| malformed(&error.to_string()))?,

@@ -16,18 +16,25 @@ const DEFAULT_COUNT: u64 = 1000;
 const MAX_RESPONSE_SIZE: usize = 16 << 20;
 
 pub(crate) async fn produce(request: Request) -> Result<Response, Problem> {
-    check_parameters(&request, &["partition"])?;
+    check_parameters(&request, &["partition", "format"])?;
+    let format = request.query().get("format").map(str::parse).transpose();
+    let format = format.map_err(Problem::bad_request)?;
     let media_type = request.header("content-type").and_then(|it| it.split(';').next());
     let is_given =
         |it: &&str| media_type.is_some_and(|given| given.trim().eq_ignore_ascii_case(it));
-    if ![JSON_LINES, "application/jsonl", "application/json"].iter().any(is_given) {
-        let message = format!("send one record per line with Content-Type: {JSON_LINES}");
+    if format.is_none()
+        && ![JSON_LINES, "application/jsonl", "application/json"].iter().any(is_given)
+    {
+        let message =
+            format!("send one record per line with Content-Type: {JSON_LINES}, or set 'format'");
         return Err(Problem::new(415, message));
     }
     let (topic, partition) =
         (request.params().required("topic")?, request.query().number("partition")?);
     let mut lines = Vec::new();
-    for (receipt, matched) in records::produce(&request, topic, partition, request.body()).await? {
+    for (receipt, matched) in
+        records::produce(&request, topic, partition, request.body(), format).await?
+    {
         write_matched_receipt(&mut lines, &receipt, matched);
     }
     Ok(Response::bytes(JSON_LINES, lines))

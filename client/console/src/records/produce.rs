@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use synod_client::cli::records::parse_lines;
+use synod_client::cli::records::{BodyFormat, parse_body};
 use synod_client::producer::{Producer, ProducerConfig, ProducerRecord, Receipt};
 use synod_client::{Cluster, Error};
 use tokio::task::coop::consume_budget;
@@ -33,12 +33,13 @@ pub(crate) async fn produce(
     request: &Request,
     topic: &str,
     partition: Option<i32>,
-    lines: &Bytes,
+    body: &Bytes,
+    format: Option<BodyFormat>,
 ) -> Result<Vec<(Receipt, Option<bool>)>, Problem> {
     request.settings().check_writable()?;
-    let records = parse_lines(topic.into(), partition, lines, MAX_LINES);
-    let mut records =
-        records.map_err(|reason| Problem::bad_request(reason + "; nothing was written"))?;
+    let advice = format.map_or(" (for plain values, add format=lines or format=value)", |_| "");
+    let mut records = parse_body(topic.into(), partition, body, format, MAX_LINES)
+        .map_err(|reason| Problem::bad_request(format!("{reason}; nothing was written{advice}")))?;
     if records.is_empty() {
         return Err(Problem::bad_request("there are no records in the request"));
     }

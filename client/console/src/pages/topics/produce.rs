@@ -118,7 +118,7 @@ async fn write(
     line: String,
     source: &str,
 ) -> Result<Response, Problem> {
-    let receipts = records::produce(request, topic, None, &line.into()).await?;
+    let receipts = records::produce(request, topic, None, &line.into(), None).await?;
     let command = format!("{source} | {}", CommandLine::new("produce").arg(topic).flag("json"));
     let notice = html! {
         @for (receipt, _) in &receipts {
