@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use apache_avro::reader::datum::GenericDatumReader;
 use apache_avro::schema::{Name, ResolvedSchema};
 use apache_avro::types::Value;
-use apache_avro::{BigDecimal, Schema as Type, util};
+use apache_avro::{AvroResult, BigDecimal, Schema as Type, util, validator};
 use serde_json::json;
 
 use crate::Source;
@@ -30,7 +30,11 @@ pub(crate) struct Schema(Type);
 
 impl Schema {
     pub(crate) fn parse(text: &str, references: &[Source]) -> Result<Self, String> {
-        // The library has one set of limits for the process, and keeps the first.
+        // The library has one set of these for the process, and keeps the first.
+        let _ = validator::set_schema_name_validator(Box::new(AnyName));
+        let _ = validator::set_schema_namespace_validator(Box::new(AnyName));
+        let _ = validator::set_enum_symbol_name_validator(Box::new(AnyName));
+        let _ = validator::set_record_field_name_validator(Box::new(AnyName));
         util::max_allocation_bytes(MAX_ALLOCATION_SIZE);
         util::max_decode_recursion_depth(MAX_DEPTH);
         let mut fields = Vec::new();
@@ -61,11 +65,42 @@ impl Schema {
     }
 }
 
-/// Removes default values, and logical types other than decimals. Neither affects the encoding,
-/// and the library rejects some that registries and other writers accept.
+/// Names do not affect the encoding, and registries accept more of them than the specification.
+struct AnyName;
+
+impl validator::SchemaNameValidator for AnyName {
+    fn validate(&self, name: &str) -> AvroResult<usize> {
+        Ok(name.rfind('.').map_or(0, |dot| dot + 1))
+    }
+}
+
+impl validator::SchemaNamespaceValidator for AnyName {
+    fn validate(&self, _: &str) -> AvroResult<()> {
+        Ok(())
+    }
+}
+
+impl validator::EnumSymbolNameValidator for AnyName {
+    fn validate(&self, _: &str) -> AvroResult<()> {
+        Ok(())
+    }
+}
+
+impl validator::RecordFieldNameValidator for AnyName {
+    fn validate(&self, _: &str) -> AvroResult<()> {
+        Ok(())
+    }
+}
+
+/// Removes what does not affect the encoding, except decimals. The library rejects some of it that
+/// registries and other writers accept.
 fn simplify(schema: &mut serde_json::Value) {
     if let Some(members) = schema.as_object_mut() {
-        members.retain(|key, it| key != "default" && (key != "logicalType" || it == "decimal"));
+        members.retain(|key, it| match &**key {
+            "default" | "doc" | "aliases" | "order" => false,
+            "logicalType" => it == "decimal",
+            _ => !it.is_null(),
+        });
         members.values_mut().for_each(simplify);
     }
     schema.as_array_mut().into_iter().flatten().for_each(simplify);

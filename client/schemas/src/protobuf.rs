@@ -28,18 +28,14 @@ impl Schema {
         let sources = references.iter().map(|it| (&*it.name, &*it.text)).chain([(ROOT, text)]);
         let mut files = sources.map(parse_file).collect::<Result<Vec<_>, _>>()?;
         files.retain(|file| pool.get_file_by_name(file.name()).is_none());
+        let mut earlier = Vec::from_iter(pool.files().map(|it| it.name().to_owned()));
         for file in &mut files {
-            let is_known = |name: &String| {
-                pool.get_file_by_name(name).is_some()
-                    || references.iter().any(|it| it.name == *name)
-            };
-            let count = file.dependency.len();
-            file.dependency.retain(is_known);
-            if file.dependency.len() < count {
-                file.public_dependency = (0..).take(file.dependency.len()).collect();
-                file.weak_dependency.clear();
+            if !file.dependency.iter().all(|it| earlier.contains(it)) {
                 file.message_type.iter_mut().for_each(treat_built_in_types_as_bytes);
             }
+            // The library does not follow chains of public imports.
+            file.dependency.clone_from(&earlier);
+            earlier.push(file.name().into());
         }
         pool.add_file_descriptor_protos(files).map_err(|error| error.to_string())?;
         pool.get_file_by_name(ROOT).map(Self).ok_or_else(|| "the schema is empty".into())
@@ -71,7 +67,14 @@ fn parse_file((name, text): (&str, &str)) -> Result<FileDescriptorProto, String>
     let bytes =
         BASE64.decode(text).map_err(|_| "the registry does not support format=serialized")?;
     let file = FileDescriptorProto::decode(&*bytes).map_err(|error| error.to_string())?;
-    Ok(FileDescriptorProto { name: Some(name.into()), ..file })
+    Ok(FileDescriptorProto {
+        name: Some(name.into()),
+        // The library panics at an edition. Its fields have presence, as those of proto2 do.
+        syntax: file.syntax.filter(|it| it == "proto3"),
+        public_dependency: Vec::new(),
+        weak_dependency: Vec::new(),
+        ..file
+    })
 }
 
 fn treat_built_in_types_as_bytes(message: &mut DescriptorProto) {
@@ -93,13 +96,27 @@ fn write_message(message: &DynamicMessage, json: &mut Json) -> Result<(), String
         return json.string(&time.to_string());
     }
     json.open('{')?;
-    for field in descriptor.fields() {
+    let unpacked = unpack(message);
+    if let Some((url, _)) = &unpacked {
+        json.key("@type")?;
+        json.string(url)?;
+    }
+    let message = unpacked.as_ref().map_or(message, |it| &it.1);
+    for field in message.descriptor().fields() {
         if message.has_field(&field) || !field.supports_presence() {
             json.key(field.name())?;
             write_value(&message.get_field(&field), &field.kind(), json)?;
         }
     }
     json.close('}')
+}
+
+/// The type URL and the content of an `Any`, if the schema or one of its imports has the type.
+fn unpack(message: &DynamicMessage) -> Option<(String, DynamicMessage)> {
+    let own = Some(message.descriptor()).filter(|it| it.full_name() == "google.protobuf.Any")?;
+    let (url, data) = (message.get_field_by_number(1)?, message.get_field_by_number(2)?);
+    let packed = own.parent_pool().get_message_by_name(url.as_str()?.rsplit('/').next()?)?;
+    Some((url.as_str()?.into(), DynamicMessage::decode(packed, data.as_bytes()?.clone()).ok()?))
 }
 
 fn write_value(value: &Value, kind: &Kind, json: &mut Json) -> Result<(), String> {

@@ -58,6 +58,22 @@ fn avro_blocks_may_have_a_size_and_plain_bytes_have_no_length() {
 }
 
 #[test]
+fn avro_names_and_documentation_need_not_follow_the_specification() {
+    for name in ["shop-db.public.orders.Value", "org.Event$.größe", "1", ".a", "a..b"] {
+        let inner =
+            serde_json::json!({"type": "enum", "name": name, "symbols": ["ü-1"], "doc": null});
+        let fields =
+            serde_json::json!([{"name": "é $", "type": inner}, {"name": "b", "type": name}]);
+        let schema = format!(r#"{{"type": "record", "name": "R", "fields": {fields}}}"#);
+        assert_eq!(avro(&schema, &[0, 0]).unwrap(), r#"{"é $":"ü-1","b":"ü-1"}"#);
+    }
+    for name in ["", ".", "a.", "é."] {
+        let result = avro(&format!(r#"{{"type": "fixed", "name": "{name}", "size": 0}}"#), &[]);
+        assert!(result.is_err() || result.unwrap() == r#""""#);
+    }
+}
+
+#[test]
 fn corrupt_records_give_an_error_or_valid_json() {
     for (schema, record) in ["AVRO", "PROTOBUF"].map(sample) {
         for (at, byte) in (0..record.len()).flat_map(|at| [0, 1, 0x7f, 0xff].map(|it| (at, it))) {

@@ -17,7 +17,7 @@ use crate::access::connect::Connect;
 use crate::arguments::topic_names::{Patterns, suggesting};
 use crate::arguments::{complete, offset_argument};
 use crate::records::format::Format;
-use crate::records::{Registry, json};
+use crate::records::{Decoder, Decoding, Registry, json};
 use crate::terminal::output::{Failure, complain, escaped_json};
 use crate::terminal::progress::Progress;
 use crate::terminal::stop;
@@ -115,6 +115,12 @@ pub struct ConsumeArgs {
     /// Read the schema registry's password from this file; its URL is then https://USER@HOST
     #[arg(long, value_name = "FILE", requires = "schema_registry")]
     pub schema_registry_password_file: Option<PathBuf>,
+    /// Decode keys in this way; auto uses the schema registry, if there is one
+    #[arg(long, value_enum, value_name = "DECODER", default_value = "auto")]
+    pub key_decoder: Decoder,
+    /// Decode values in this way
+    #[arg(long, value_enum, value_name = "DECODER", default_value = "auto")]
+    pub value_decoder: Decoder,
     /// Isolation level: whether to read records of open and aborted transactions
     #[arg(long, alias = "isolation-level", value_enum, default_value = "read-committed")]
     pub isolation: Isolation,
@@ -379,7 +385,7 @@ async fn ends(
 /// Decodes and prints records.
 struct Printer {
     style: Style,
-    registry: Option<Registry>,
+    decoding: Decoding,
     /// Whether a record that cannot be decoded has been reported.
     has_warned: bool,
 }
@@ -394,8 +400,10 @@ impl Printer {
         let file = args.schema_registry_password_file.as_deref();
         let open = |url| Registry::new(&Registry::url_with_password(url, file)?);
         let registry = args.schema_registry.as_deref().map(open).transpose();
-        let registry = registry.map_err(Failure::Usage)?;
-        Ok(Self { style: Style::new(args)?, registry, has_warned: false })
+        let registry = registry.map_err(Failure::Usage)?.map(Into::into);
+        let decoding = Decoding::new(registry, [args.key_decoder, args.value_decoder])
+            .map_err(Failure::usage)?;
+        Ok(Self { style: Style::new(args)?, decoding, has_warned: false })
     }
 
     async fn write_all(
@@ -403,13 +411,15 @@ impl Printer {
         out: &mut impl Write,
         records: &[ConsumerRecord],
     ) -> Result<(), Failure> {
+        let decodes = self.decoding.applies_to(records);
         for record in records {
-            let Some(registry) = &self.registry else {
+            if !decodes {
                 self.style.write(out, record)?;
                 continue;
-            };
+            }
             let mut record = record.clone();
-            let skipped = registry.decode_record(&mut record).await.map_err(Failure::failed)?;
+            let skipped =
+                self.decoding.decode_record(&mut record).await.map_err(Failure::failed)?;
             if let Some(reason) = skipped.filter(|_| !self.has_warned) {
                 let place =
                     format!("{}-{}, offset {}", record.topic, record.partition, record.offset);

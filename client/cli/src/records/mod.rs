@@ -1,6 +1,7 @@
 //! The record formats, filters and schema decoding that the command line shares with the console.
 
 mod body;
+mod decoding;
 mod filter;
 #[cfg(test)]
 pub(crate) mod fixtures;
@@ -17,6 +18,7 @@ use std::sync::Arc;
 
 pub use body::{BodyFormat, parse_body};
 use bytes::Bytes;
+pub use decoding::{Decoder, Decoding, Part};
 pub use filter::Filter;
 pub use json_text::{indent, tokens};
 pub use registry::{DecodeError, Decoded, Registry};

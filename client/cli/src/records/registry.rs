@@ -42,14 +42,16 @@ struct Cache {
     /// Each result with the time of its request.
     schemas: BTreeMap<u32, (Result<Arc<Schema>, DecodeError>, Instant)>,
     outage: Option<(DecodeError, Instant)>,
+    /// The results of [`Registry::is_integer`], by subject.
+    integers: BTreeMap<String, (bool, Instant)>,
 }
 
 /// A decoded key or value.
 #[derive(Debug)]
 pub struct Decoded {
     /// The id of its schema.
-    pub schema_id: u32,
-    /// Avro, Protobuf or JSON Schema.
+    pub schema_id: Option<u32>,
+    /// Such as Avro.
     pub format: &'static str,
     /// The content.
     pub json: String,
@@ -61,6 +63,9 @@ pub enum DecodeError {
     /// The registry cannot be reached, or rejects the request.
     #[error("cannot use the schema registry at {0}")]
     Unavailable(String),
+    /// The registry does not return this schema, but may return others.
+    #[error("cannot use the schema registry at {0}")]
+    Withheld(String),
     /// The schema is unknown or invalid, or the data does not fit it.
     #[error("{0}")]
     Invalid(String),
@@ -107,17 +112,12 @@ impl Registry {
         Ok(format!("{start}:{}@{host}", utf8_percent_encode(&password, NON_ALPHANUMERIC)))
     }
 
-    /// Whether the key or the value of any record starts with a schema id.
-    pub fn applies_to(records: &[ConsumerRecord]) -> bool {
-        records.iter().any(|it| it.key.iter().chain(&it.value).any(|bytes| split(bytes).is_some()))
-    }
-
     /// Decodes a key or a value. `None`: it does not start with a schema id.
     pub async fn decode(&self, bytes: &[u8]) -> Option<Result<Decoded, DecodeError>> {
         let (schema_id, data) = split(bytes)?;
         let decoded = self.schema(schema_id).await.and_then(|schema| {
             let json = schema.decode(data).map_err(DecodeError::Invalid)?;
-            Ok(Decoded { schema_id, format: schema.format(), json })
+            Ok(Decoded { schema_id: Some(schema_id), format: schema.format(), json })
         });
         Some(decoded.map_err(|error| match error {
             DecodeError::Invalid(reason) => {
@@ -127,25 +127,32 @@ impl Registry {
         }))
     }
 
-    /// Replaces the key and the value with their JSON. One that cannot be decoded is left as it is,
-    /// and the reason is returned.
-    ///
-    /// # Errors
-    /// [`DecodeError::Unavailable`]
-    pub async fn decode_record(
-        &self,
-        record: &mut ConsumerRecord,
-    ) -> Result<Option<String>, DecodeError> {
-        let mut skipped = None;
-        for bytes in record.key.iter_mut().chain(&mut record.value) {
-            match self.decode(bytes).await {
-                None => {}
-                Some(Ok(decoded)) => *bytes = decoded.json.into(),
-                Some(Err(DecodeError::Invalid(reason))) => skipped = Some(reason),
-                Some(Err(unavailable)) => return Err(unavailable),
-            }
+    /// Whether eight bytes only look as if they began with a schema id. `subject` is `TOPIC-key` or
+    /// `TOPIC-value`. The result holds for the following records too, whose "ids" may all differ.
+    pub(super) async fn is_integer(&self, subject: String, bytes: &[u8]) -> bool {
+        if let Some(known) =
+            self.cache().integers.get(&subject).filter(|it| it.1.elapsed() < RETRY_DELAY)
+        {
+            return known.0;
         }
-        Ok(skipped)
+        let list = async |path: String| timeout(TIMEOUT, self.get(&path)).await.ok()?.ok();
+        // Subjects may also be named after the record's type.
+        let is_foreign = |it: &Value| {
+            let name = it["subject"].as_str().unwrap_or_default();
+            name != subject && (name.ends_with("-key") || name.ends_with("-value"))
+        };
+        let is_integer = match self.decode(bytes).await {
+            Some(Ok(Decoded { schema_id: Some(id), .. })) => {
+                let uses = list(format!("/schemas/ids/{id}/versions")).await.unwrap_or_default();
+                uses.as_array().is_some_and(|it| !it.is_empty() && it.iter().all(is_foreign))
+            }
+            Some(Err(DecodeError::Unavailable(_))) => return false,
+            _ => list(format!("/subjects/{subject}/versions")).await.is_none(),
+        };
+        let integers = &mut self.cache().integers;
+        integers.retain(|_, it| it.1.elapsed() < RETRY_DELAY);
+        integers.insert(subject, (is_integer, Instant::now()));
+        is_integer
     }
 
     async fn schema(&self, id: u32) -> Result<Arc<Schema>, DecodeError> {
@@ -202,13 +209,13 @@ impl Registry {
         let (tls, authorization) = (self.tls.as_ref(), self.authorization.as_deref());
         let page = http::fetch(&self.address, &path, tls, authorization, MAX_RESPONSE_SIZE).await;
         let page = page.map_err(|failure| self.unavailable(failure.reason()))?;
+        let withheld = |reason: &str| DecodeError::Withheld(format!("{}: {reason}", self.address));
         match page.status {
             200 => serde_json::from_str(&page.body)
-                .map_err(|_| self.unavailable("the response is not JSON, or exceeds 1 MiB")),
+                .map_err(|_| withheld("the response is not JSON, or exceeds 1 MiB")),
+            401 => Err(self.unavailable("status 401; check the URL's user and password")),
+            status @ (403 | 500) => Err(withheld(&format!("status {status} for {path}"))),
             404 => Err(DecodeError::Invalid("not found in the registry".into())),
-            status @ (401 | 403) => {
-                Err(self.unavailable(format!("status {status}; check the URL's user and password")))
-            }
             status @ 400..429 => Err(DecodeError::Invalid(format!("registry status {status}"))),
             status => Err(self.unavailable(format!("status {status}"))),
         }

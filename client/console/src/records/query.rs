@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_client::Cluster;
-use synod_client::cli::records::{Filter, Registry, parse_position};
+use synod_client::cli::records::{Decoder, Decoding, Filter, Registry, parse_position};
 use synod_client::cluster::{Isolation, OffsetSpec, Topic, TopicPartition};
 use synod_client::consumer::Start;
 use tokio::time::timeout;
@@ -34,14 +34,23 @@ pub(crate) struct Query {
     pub(crate) max_bytes: Option<NonZeroU64>,
     pub(crate) isolation: Isolation,
     pub(crate) filter: Arc<Filter>,
-    /// Set if records are decoded.
-    pub(crate) registry: Option<Arc<Registry>>,
+    pub(crate) decoding: Decoding,
 }
 
 impl Query {
     /// The parameters besides those of [`Filter::KINDS`].
-    pub(crate) const PARAMETERS: [&str; 8] =
-        ["partition", "offset", "until", "cursor", "follow", "isolation", "decode", "max_bytes"];
+    pub(crate) const PARAMETERS: [&str; 10] = [
+        "partition",
+        "offset",
+        "until",
+        "cursor",
+        "follow",
+        "isolation",
+        "decode",
+        "key_decoder",
+        "value_decoder",
+        "max_bytes",
+    ];
 
     /// Pages decode records unless told otherwise, and the API only on request.
     pub(crate) async fn new(request: &Request, topic: &str) -> Result<Self, Problem> {
@@ -64,7 +73,11 @@ impl Query {
             }
         };
         let (cursor, filter) = (cursor.transpose()?, Arc::new(filter(request)?));
-        let registry = registry(request)?;
+        let decoder =
+            |name| Decoder::named(params.get(name).unwrap_or("auto")).map_err(Problem::bad_request);
+        let decoders = [decoder("key_decoder")?, decoder("value_decoder")?];
+        let registry = registry(request, decoders.contains(&Decoder::Schema))?;
+        let decoding = Decoding::new(registry, decoders).map_err(Problem::bad_request)?;
         let admin = request.admin().await?;
         let topic = admin.topic(topic).await?;
         let partitions = partitions(request, &topic)?;
@@ -80,7 +93,7 @@ impl Query {
             max_bytes,
             isolation,
             filter,
-            registry,
+            decoding,
         })
     }
 
@@ -167,14 +180,14 @@ fn filter(request: &Request) -> Result<Filter, Problem> {
     Ok(filter)
 }
 
-fn registry(request: &Request) -> Result<Option<Arc<Registry>>, Problem> {
+fn registry(request: &Request, is_needed: bool) -> Result<Option<Arc<Registry>>, Problem> {
     let params = request.query();
     let is_wanted = match params.raw("decode") {
         Some(_) => params.flag("decode"),
         None => request.path().starts_with("/console/") && request.app().registry.is_some(),
     };
     match &request.app().registry {
-        _ if !is_wanted => Ok(None),
+        _ if !is_wanted && !is_needed => Ok(None),
         Some(Ok(registry)) => Ok(Some(registry.clone())),
         Some(Err(reason)) => Err(Problem::new(500, reason)),
         None => Err(Problem::bad_request("cannot decode: this broker has no schema registry URL")),

@@ -109,9 +109,8 @@ impl Scan {
         self.timestamps.extend(records.last().map(|it| (it.partition, it.timestamp)));
         self.record_count += records.len() as u64;
         self.size += size_of(&records) as u64;
-        let Query { filter, registry, .. } = &self.query;
-        let needs_decoding = || registry.is_some() && Registry::applies_to(&records);
-        if filter.is_empty() || !(filter.is_slow() || needs_decoding()) {
+        let Query { filter, decoding, .. } = &self.query;
+        if filter.is_empty() || !(filter.is_slow() || decoding.applies_to(&records)) {
             filter.retain(&mut records);
             return Ok(records);
         }
@@ -129,11 +128,8 @@ impl Scan {
 
     /// Decodes the record if the query says so.
     pub(crate) async fn decode(&self, record: &mut ConsumerRecord) -> Result<(), Problem> {
-        if let Some(registry) = &self.query.registry {
-            let decoded = registry.decode_record(record).await;
-            decoded.map_err(|error| Problem::new(502, error.to_string()))?;
-        }
-        Ok(())
+        let decoded = self.query.decoding.decode_record(record).await;
+        decoded.map(drop).map_err(|error| Problem::new(502, error.to_string()))
     }
 
     /// Notes how far the consumer has come, and drops the records beyond the ranges.
