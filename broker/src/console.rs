@@ -27,6 +27,7 @@ pub(crate) fn make(
     addresses: &[SocketAddr],
     image: http::CurrentImage,
     jobs: JobsOf,
+    is_cut_off: http::IsCutOff,
 ) -> Result<http::Console, String> {
     let mut settings = settings(config, addresses)?;
     settings.password_versions = PasswordVersions::new(move |user| {
@@ -36,7 +37,7 @@ pub(crate) fn make(
         }
         hasher.finish()
     });
-    let console = Console::new(settings.with_jobs(jobs));
+    let console = Console::new(settings.with_jobs(jobs).with_majority_check(is_cut_off));
     Ok(Box::new(move |request, peer| {
         let console = console.clone();
         Box::pin(async move { console.respond(request, peer).await.map(BodyExt::boxed_unsync) })
@@ -68,6 +69,13 @@ fn settings(config: &Config, addresses: &[SocketAddr]) -> Result<Settings, Strin
     let prefers_plain = listener.protocol.has_tls()
         || config.kv_listener().is_some_and(|it| it.protocol == Protocol::SaslPlaintext);
     settings.mechanisms.sort_by_key(|it| (*it == Mechanism::Plain) != prefers_plain);
+    let similar = (0..listeners.len()).filter(|it| listeners[*it].protocol == listener.protocol);
+    let address = |it: usize| match (&listeners[it].advertise, addresses[it]) {
+        (Some(name), _) => name.to_string(),
+        (None, bound) if bound.ip().is_unspecified() => format!(":{}", bound.port()),
+        (None, bound) => bound.to_string(),
+    };
+    settings.advertised = [index].into_iter().chain(similar).map(address).collect();
     settings.read_only = own.read_only;
     if let Some(url) = &own.registry_url {
         let url = Registry::url_with_password(url, own.registry_password_file.as_deref())

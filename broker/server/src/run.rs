@@ -199,7 +199,16 @@ async fn take_part(
     let addresses: Vec<_> = kafka.iter().map(|bound| bound.address).collect();
     let images = server.broker.image_reader().clone();
     let image = Box::new(move || images.image());
-    server.http.mount((program.console)(server.broker.config(), &addresses, image, gateway.jobs()));
+    let broker = Arc::downgrade(&server.broker);
+    let is_cut_off =
+        Arc::new(move || broker.upgrade().is_some_and(|it| it.condition().majority_lost.is_some()));
+    server.http.mount((program.console)(
+        server.broker.config(),
+        &addresses,
+        image,
+        gateway.jobs(),
+        is_cut_off,
+    ));
     spawn(timeline::record(server.broker.clone()));
     server.health.set_probe(server.broker.clone());
     server.health.set(Readiness::Ready);

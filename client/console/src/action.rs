@@ -66,7 +66,7 @@ impl Action {
         if (is_destructive || self.preview.is_some()) && !Self::is_confirmed(request) {
             return Ok(self.confirmation(request, is_destructive).into());
         }
-        let command = ui::command(&self.command.to_string());
+        let command = ui::command(&request.shown(&self.command));
         let output = match work.await {
             Ok(output) => output,
             Err(problem) if problem.status == 401 => return Err(problem),
@@ -89,7 +89,7 @@ impl Action {
         let body = html! {
             @if is_destructive { (ui::notice(Tone::Warning, html! { (warning) })) }
             @if let Some(preview) = &self.preview { (preview) }
-            (ui::card("The same on the command line", ui::command(&self.command.to_string())))
+            (ui::card("The same on the command line", ui::command(&request.shown(&self.command))))
             form .row method="post" action=(request.link_with(&[])) {
                 // The query's parameters come last, and stay in the link.
                 @let fields = request.params().0.len() - request.query().0.len();

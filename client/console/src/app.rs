@@ -40,6 +40,9 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often an idle stream checks that its user is still authenticated.
 const REVOCATION_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How long a page waits while the majority is lost.
+const MAJORITY_WAIT: Duration = Duration::from_secs(1);
+
 /// The state that all requests share.
 pub(crate) struct App {
     pub(crate) settings: Settings,
@@ -160,13 +163,28 @@ fn is_form(head: &Parts) -> bool {
 }
 
 async fn handle(handler: Handler, request: &Request) -> Result<Response, Problem> {
-    let result = handler(request.clone()).await;
+    let result = run(handler, request).await;
     let is_live = request.method() == "GET" && request.query().flag(ui::LIVE);
     match &result {
         Ok(Response { payload: Payload::Page(_), .. }) | Err(_) if is_live => {
             Ok(updates(handler, request.clone(), result))
         }
         _ => result,
+    }
+}
+
+/// Without a majority, most slow pages would only retry until their timeout.
+async fn run(handler: Handler, request: &Request) -> Result<Response, Problem> {
+    let mut work = handler(request.clone());
+    if request.method() != "GET" || is_api(&request.0.head) || request.path() == "/console/" {
+        return work.await;
+    }
+    loop {
+        if let Ok(result) = timeout(MAJORITY_WAIT, &mut work).await {
+            return result;
+        } else if (request.settings().is_cut_off.0)() {
+            return Err(Problem::new(503, "this broker cannot reach a majority of the cluster"));
+        }
     }
 }
 
@@ -181,7 +199,7 @@ fn updates(handler: Handler, request: Request, first: Result<Response, Problem>)
                     Some(result) => result,
                     None => {
                         sleep(interval).await;
-                        handler(request.clone()).await
+                        run(handler, &request).await
                     }
                 };
                 let markup = match result.map(|response| response.payload) {

@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use bytes::Bytes;
 use hyper::http::request::Parts;
+use hyper::http::uri::Authority;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, utf8_percent_encode};
 use synod_client::admin::Admin;
 use synod_client::cli::{CommandError, CommandLine, CommandOutput, Effect};
@@ -199,6 +200,29 @@ impl Request {
 
     pub(crate) async fn admin(&self) -> Result<Admin, Problem> {
         Ok(Admin::new(self.cluster().await?))
+    }
+
+    /// The command for a terminal. It names this broker, since the reader's default may be another
+    /// cluster.
+    pub(crate) fn shown(&self, command: &CommandLine) -> String {
+        let host = self.header("host").and_then(|it| it.parse::<Authority>().ok());
+        let host = host.as_ref().map_or("", Authority::host).replace("localhost", "127.0.0.1");
+        let (config, advertised) = (self.client_config(), &self.settings().advertised);
+        let is_near =
+            |it: &&String| it.replace("localhost", "127.0.0.1").starts_with(&format!("{host}:"));
+        let address = advertised.iter().find(is_near).or(advertised.first()).cloned();
+        let address = address.unwrap_or_else(|| config.brokers.join(","));
+        let address = if address.starts_with(':') { host + &address } else { address };
+        let mut command = command.clone().option("brokers", address);
+        if config.tls.is_some() {
+            command = command.flag("tls");
+        }
+        match config.sasl.as_ref().map(|it| it.user_and_password()) {
+            Some(Some((user, _))) => command.option("user", user),
+            Some(None) => command.option("token-file", "TOKEN_FILE"),
+            None => command,
+        }
+        .to_string()
     }
 
     /// Runs a command as the user.

@@ -25,16 +25,20 @@ pub struct Settings {
     pub registry_url: Option<String>,
     /// Ends the sessions and streams of a user whose password has changed.
     pub password_versions: PasswordVersions,
-    pub(crate) jobs: Option<Gateway>,
+    /// This broker's addresses for the commands that pages show. `:PORT` has the page's host.
+    pub advertised: Vec<String>,
+    pub(crate) is_cut_off: Hook<Arc<dyn Fn() -> bool + Send + Sync>>,
+    /// The broker's own way to its queues. On a Kafka connection, a long poll would block others.
+    pub(crate) jobs: Option<Hook<JobsOf>>,
 }
 
-/// The broker's own way to its queues. On a Kafka connection, a long poll would block all others.
+/// A function of the broker.
 #[derive(Clone)]
-pub(crate) struct Gateway(pub(crate) JobsOf);
+pub(crate) struct Hook<F>(pub(crate) F);
 
-impl fmt::Debug for Gateway {
+impl<F> fmt::Debug for Hook<F> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Gateway")
+        f.write_str("Hook")
     }
 }
 
@@ -69,6 +73,8 @@ impl Settings {
             hosts: Vec::new(),
             registry_url: None,
             password_versions: PasswordVersions::new(|_| 0),
+            advertised: Vec::new(),
+            is_cut_off: Hook(Arc::new(|| false)),
             jobs: None,
         }
     }
@@ -76,7 +82,13 @@ impl Settings {
     /// Enables the routes that send, receive and acknowledge jobs.
     #[doc(hidden)]
     pub fn with_jobs(self, jobs: JobsOf) -> Self {
-        Self { jobs: Some(Gateway(jobs)), ..self }
+        Self { jobs: Some(Hook(jobs)), ..self }
+    }
+
+    /// Lets slow pages fail early while the broker reaches no majority.
+    #[doc(hidden)]
+    pub fn with_majority_check(self, is_cut_off: Arc<dyn Fn() -> bool + Send + Sync>) -> Self {
+        Self { is_cut_off: Hook(is_cut_off), ..self }
     }
 
     pub(crate) fn needs_login(&self) -> bool {

@@ -27,8 +27,12 @@ pub type Console =
 /// Returns the metadata that this broker has now.
 pub type CurrentImage = Box<dyn Fn() -> Arc<MetadataImage> + Send + Sync>;
 
+/// Whether this broker reaches no majority now.
+pub type IsCutOff = Arc<dyn Fn() -> bool + Send + Sync>;
+
 /// Makes the console of a broker whose Kafka listeners have these addresses, or says why it is off.
-pub type MakeConsole = fn(&Config, &[SocketAddr], CurrentImage, JobsOf) -> Result<Console, String>;
+pub type MakeConsole =
+    fn(&Config, &[SocketAddr], CurrentImage, JobsOf, IsCutOff) -> Result<Console, String>;
 
 /// The console, once the broker is ready.
 pub(super) struct ConsoleSlot {

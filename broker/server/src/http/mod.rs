@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use console::ConsoleSlot;
-pub use console::{Console, ConsoleResponse, CurrentImage, MakeConsole};
+pub use console::{Console, ConsoleResponse, CurrentImage, IsCutOff, MakeConsole};
 pub use health::{Health, Probe, Readiness};
 use synod_node::config::HostPort;
 use tokio::runtime::Runtime;

@@ -1,10 +1,14 @@
 //! Conditions on a record's key, headers and value.
 
+use std::borrow::Cow;
+use std::ops::Range;
+
 use memchr::memmem::Finder;
 use regex_lite::{Regex, RegexBuilder};
 use synod_client_core::consumer::ConsumerRecord;
 
 use super::json_path::JsonPath;
+use super::json_text::unescaped;
 
 /// Bytes of a compiled regular expression. Matching takes time in proportion to it.
 const MAX_REGEX_SIZE: usize = 16 << 10;
@@ -64,14 +68,41 @@ impl Filter {
         self.0.iter().all(|condition| condition.matches(record))
     }
 
-    /// Drops the records that do not match. The loop is here because the console's own code is not
-    /// optimized in every build.
+    /// Where a searched text or pattern is in these bytes, or else in their unescaped form.
+    pub fn find<'a>(&self, bytes: &'a [u8]) -> Option<(Cow<'a, [u8]>, Range<usize>)> {
+        self.0.iter().find_map(|it| it.find(bytes))
+    }
+
+    /// Drops the records that do not match.
     pub fn retain(&self, records: &mut Vec<ConsumerRecord>) {
         records.retain(|record| self.matches(record));
     }
 }
 
 impl Condition {
+    fn find<'a>(&self, bytes: &'a [u8]) -> Option<(Cow<'a, [u8]>, Range<usize>)> {
+        let within = |bytes: &[u8]| match self {
+            Self::Contains(finder) => finder.find(bytes).map(|at| at..at + finder.needle().len()),
+            Self::Regex(regex) => {
+                let text = String::from_utf8_lossy(&bytes[..bytes.len().min(MAX_REGEX_INPUT)]);
+                // Replacement characters shift the positions.
+                regex
+                    .find(&text)
+                    .map(|it| if matches!(text, Cow::Owned(_)) { 0..0 } else { it.range() })
+            }
+            _ => None,
+        };
+        match (within(bytes), self) {
+            (Some(range), _) => Some((bytes.into(), range)),
+            // No serializer escapes these.
+            (_, Self::Contains(it)) if it.needle().iter().all(u8::is_ascii_alphanumeric) => None,
+            _ => {
+                let text = unescaped(bytes)?.into_bytes();
+                within(&text).map(|range| (text.into(), range))
+            }
+        }
+    }
+
     fn matches(&self, record: &ConsumerRecord) -> bool {
         let mut contents = record.value.iter().chain(&record.key);
         match self {
@@ -80,13 +111,11 @@ impl Condition {
                 let is_equal = |value: &String| actual.as_deref() == Some(value.as_bytes());
                 **name == **wanted && value.as_ref().is_none_or(is_equal)
             }),
-            Self::Contains(finder) => {
+            Self::Contains(_) => {
                 let headers = record.headers.iter().flat_map(|(_, value)| value);
-                contents.chain(headers).any(|bytes| finder.find(bytes).is_some())
+                contents.chain(headers).any(|bytes| self.find(bytes).is_some())
             }
-            Self::Regex(regex) => contents.any(|bytes| {
-                regex.is_match(&String::from_utf8_lossy(&bytes[..bytes.len().min(MAX_REGEX_INPUT)]))
-            }),
+            Self::Regex(_) => contents.any(|bytes| self.find(bytes).is_some()),
             Self::Path(path) => record.value.as_ref().is_some_and(|value| path.matches(value)),
         }
     }
@@ -115,6 +144,24 @@ mod tests {
             let mut filter = Filter::default();
             conditions.iter().for_each(|(kind, text)| filter.add(kind, text).unwrap());
             assert_eq!(filter.matches(&record), expected, "{conditions:?}");
+        }
+    }
+
+    #[test]
+    fn text_is_found_in_json_that_escapes_it() {
+        let record = record(
+            "t",
+            0,
+            0,
+            None,
+            Some(r#"["M\u00FCller \ud83d\ude00 a\/b", "\\u00e9 \ud83d\é"]\"#),
+        );
+        for (text, expected) in [("Müller 😀 a/b", true), ("u00FC", true), ("é ", false)] {
+            for kind in ["contains", "regex"] {
+                let mut filter = Filter::default();
+                filter.add(kind, text).unwrap();
+                assert_eq!(filter.matches(&record), expected, "{kind} {text}");
+            }
         }
     }
 

@@ -81,6 +81,31 @@ fn take_token<'a>(rest: &mut &'a str) -> &'a str {
     token
 }
 
+/// The text with JSON's escapes replaced by their characters. `None`: it has no backslash.
+pub(super) fn unescaped(bytes: &[u8]) -> Option<String> {
+    memchr::memchr(b'\\', bytes)?;
+    let (mut rest, mut text) = (str::from_utf8(bytes).ok()?, String::with_capacity(bytes.len()));
+    while let Some(at) = rest.find('\\') {
+        text.push_str(&rest[..at]);
+        rest = &rest[at..];
+        let unit =
+            |at: usize| u16::from_str_radix(rest.get(at..at + 6)?.strip_prefix("\\u")?, 16).ok();
+        let (c, size) = match (
+            char::decode_utf16([0, 6].into_iter().map_while(unit)).next(),
+            rest.as_bytes().get(1),
+        ) {
+            (Some(Ok(c)), _) => (c, 6 * c.len_utf16()),
+            (_, Some(byte @ (b'"' | b'\\' | b'/'))) => (char::from(*byte), 2),
+            (_, Some(b'n')) => ('\n', 2),
+            (_, Some(b't')) => ('\t', 2),
+            _ => ('\\', 1),
+        };
+        text.push(c);
+        rest = &rest[size..];
+    }
+    Some(text + rest)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

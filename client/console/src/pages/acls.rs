@@ -64,7 +64,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let columns = ["Principal", "Permission", "Operation", "Resource", "Name", "Host", ""];
     let empty = html! {
         p { "An ACL allows or denies a principal one operation on a resource. For example:" }
-        (ui::command("synod acl allow alice --producer --topic orders"))
+        (ui::example(&request, "synod acl allow alice --producer --topic orders"))
     };
     let table = Table::new(&request, &columns).empty(ui::empty("No ACLs", empty));
     let body = html! {
@@ -75,7 +75,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
         }
         (table.filter("Filter ACLs"))
         (table.rows(view.report.iter().map(|acl| row(&request, acl)).collect()))
-        (view.command())
+        (view.command(&request))
     };
     let form = ui::form(&request, link("acl-create", &[]), "Add", fields(principal));
     Ok(Page::new("acls", "ACLs", body).tools(ui::dialog(&request, "Add ACL", form)).into())

@@ -55,8 +55,11 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
         (dialog("Restore topic", "backup-restore", "Restore", restore))
         (dialog("Create backup", "backup-create", "Create", create))
     };
-    let page =
-        Page::new("backups", "Backups", html! { (ui::live("backups", content)) (view.command()) });
+    let page = Page::new(
+        "backups",
+        "Backups",
+        html! { (ui::live("backups", content)) (view.command(&request)) },
+    );
     // Each refresh lists the store.
     let is_running = status.jobs.iter().any(|it| it.state == JobState::Running);
     Ok(page.tools(tools).live(if is_running { 2 } else { 30 }).into())
@@ -98,7 +101,7 @@ fn backups(request: &Request, all: &[BackupInfo], own_cluster: &str) -> Markup {
             Cell::markup(html! { .actions { (ui::button(request, delete, "Delete", Tone::Bad)) } }),
         ]
     });
-    let empty = ui::empty("No backups", ui::command("synod backup create first --wait"));
+    let empty = ui::empty("No backups", ui::example(&request, "synod backup create first --wait"));
     Table::new(request, &["Backup", "Time", "Cluster", "#Topics", "#Size", ""])
         .empty(empty)
         .rows(rows.collect())

@@ -37,7 +37,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
             ("Drain", html! { "Reassigns all replicas to other brokers." }),
             ("Decommission", html! { "Removes a drained broker from the cluster permanently." }),
         ])))
-        (view.command())
+        (view.command(&request))
     };
     let rebalance = link("broker-operate", &[("operation", "rebalance")]);
     let tools = ui::button(&request, rebalance, "Rebalance", Tone::Neutral);

@@ -45,7 +45,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let body = html! {
         (table.filter("Filter by client, user or address"))
         (ui::live("connections", html! { (view.warnings()) (table.rows(rows.collect())) }))
-        (view.command())
+        (view.command(&request))
     };
     Ok(Page::new("connections", "Connections", body).live(5).into())
 }

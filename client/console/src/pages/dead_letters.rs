@@ -23,7 +23,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
         let alter = CommandLine::new("queue alter").arg(id).option("dead-letter-topic", "TOPIC");
         let advice = html! {
             p { "Records that fail for the last time are counted and skipped. To keep them:" }
-            (ui::command(&alter.to_string()))
+            (ui::command(&request.shown(&alter)))
         };
         return Ok(queues::page(id, true, ui::empty("No dead-letter topic", advice)).into());
     };
@@ -52,7 +52,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let body = html! {
         @if !is_all { (ui::notice(Tone::Neutral, html! { "Only the newest dead letters are listed." })) }
         (table.rows(rows.into_iter().map(|row| row.1).collect()))
-        (equivalent(&CommandLine::new("consume").arg(&topic).flag("exit").flag("json")))
+        (equivalent(&request, &CommandLine::new("consume").arg(&topic).flag("exit").flag("json")))
     };
     Ok(queues::page(id, true, body).tools(tools).into())
 }

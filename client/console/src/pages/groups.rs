@@ -44,7 +44,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
         "No consumer groups",
         html! {
             p { "A group appears when a consumer joins it or commits an offset. For example:" }
-            (ui::command("synod consume TOPIC --group billing"))
+            (ui::example(&request, "synod consume TOPIC --group billing"))
         },
     ));
     let is_shown = |it: &&ListedGroup| it.protocol_type != "share" && table.matches(&it.id);
@@ -57,7 +57,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let body = html! {
         (filter)
         (ui::live("groups", html! { (view::warnings(&warnings)) (table) }))
-        (equivalent(&CommandLine::new("group list")))
+        (equivalent(&request, &CommandLine::new("group list")))
     };
     Ok(Page::new("groups", "Consumer groups", body).live(3).into())
 }
@@ -68,7 +68,7 @@ async fn row(request: &Request, admin: &Admin, group: &ListedGroup) -> Vec<Cell>
     let (records, ms) = totals(&lags);
     vec![
         Cell::link(&group.id, link("group", &[("id", &group.id)])),
-        Cell::markup(state(&group.state)).sorted_as(&group.state),
+        Cell::markup(state(&group.state, "No members")).sorted_as(&group.state),
         Cell::markup(view::topic_links(lags.keys().map(|it| &*it.topic))),
         duration_cell(ms),
         Cell::number(records),
@@ -77,7 +77,7 @@ async fn row(request: &Request, admin: &Admin, group: &ListedGroup) -> Vec<Cell>
 }
 
 /// The sum of the lags in records, and the largest lag in milliseconds.
-fn totals(lags: &Lags) -> (Option<i64>, Option<i64>) {
+pub(super) fn totals(lags: &Lags) -> (Option<i64>, Option<i64>) {
     let records = lags.values().filter_map(|it| it.records).reduce(i64::saturating_add);
     let seconds = lags.values().filter_map(|it| it.seconds).reduce(f64::max);
     // Without Read on the topic, only the partitions that have caught up report a time.
@@ -85,23 +85,28 @@ fn totals(lags: &Lags) -> (Option<i64>, Option<i64>) {
     (records, view::milliseconds(seconds.filter(|_| records == Some(0) || !is_unread)))
 }
 
-pub(super) fn state(state: &str) -> Markup {
+/// `idle` replaces Kafka's "Empty", which is about members and not about records.
+pub(super) fn state(state: &str, idle: &str) -> Markup {
     let tone = match state {
         "Stable" => Tone::Good,
         "Empty" | "" => Tone::Neutral,
         _ => Tone::Warning,
     };
-    ui::badge(tone, state)
+    ui::badge(tone, if state == "Empty" { idle } else { state })
 }
 
 pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     // The empty string is a valid group id.
     let id = request.params().raw("id").unwrap_or_default();
     let admin = request.admin().await?;
-    let group = admin.group(id).await?;
-    if group.protocol_type == "share" {
+    let group = admin.group(id).await;
+    let is_consumer_group =
+        group.as_ref().is_ok_and(|it| it.state != "Dead" && it.protocol_type != "share");
+    if !is_consumer_group && admin.share_group(id).await.is_ok() {
         return Ok(Response::redirect(link("queue", &[("id", id)])));
-    } else if group.state == "Dead" {
+    }
+    let group = group?;
+    if group.state == "Dead" {
         return Err(Problem::not_found(format!("there is no consumer group {id}")));
     }
     let assigned = group.members.iter().flat_map(|it| &it.assignment).cloned().collect();
@@ -113,7 +118,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
             ("Time lag", duration(ms)),
             ("Record lag", count(records)),
             ("Trend", trend.badge()),
-            ("State", state(&group.state)),
+            ("State", state(&group.state, "No members")),
             ("Members", html! { (group.members.len()) }),
             ("Coordinator", html! { "Broker " (group.coordinator) }),
         ]))
@@ -123,7 +128,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
         (ui::live("summary", summary))
         (ui::live("partitions", ui::card("Partitions", partitions(&request, &group, &lags))))
         (ui::live("members", ui::card("Members", members(&request, &group))))
-        (equivalent(&CommandLine::new("group describe").arg(id)))
+        (equivalent(&request, &CommandLine::new("group describe").arg(id)))
     };
     let tools = html! {
         (reset::dialog(&request, link("group-reset", &[("id", id)])))

@@ -66,7 +66,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     });
     let empty = ui::empty(
         if prefix.is_empty() { "No keys" } else { "No keys with this prefix" },
-        html! { p { "Write one here, with an etcd client, or so:" } (ui::command("synod kv put KEY VALUE")) },
+        html! { p { "Write one here, with an etcd client, or so:" } (ui::example(&request, "synod kv put KEY VALUE")) },
     );
     let columns = ["Key", "#Version", "#Created at revision", "#Modified at revision", "Lease"];
     let total = Some(view.report.count);
@@ -79,7 +79,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
             }))
         }
         (Table::new(&request, &columns).empty(empty).rows(rows.collect()))
-        (view.command())
+        (view.command(&request))
     };
     let fields = html! {
         (Field::new("key", "Key").value(prefix).required().text())
@@ -111,7 +111,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
             pre .code { (shown) }
             @if shown.len() < value.len() { p .muted { "The value is cut. The command prints all of it." } }
         }))
-        (view.command())
+        (view.command(&request))
     };
     // A browser would change the carriage returns and NUL characters of a value in a form.
     let is_editable = entry.value.as_ref() == Some(&shown) && !shown.contains(['\r', '\0']);

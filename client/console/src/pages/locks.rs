@@ -40,14 +40,14 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     });
     let empty = html! {
         p { "Locks and elections of etcd clients appear here while they are held. For example:" }
-        (ui::command("synod lock backup -- ./backup.sh"))
+        (ui::example(&request, "synod lock backup -- ./backup.sh"))
     };
     let table = Table::new(&request, &["Lock", "Holder", "#Fencing token", "Waiters", ""])
         .empty(ui::empty("No lock is held", empty));
     let body = html! {
         (keys::prefix_form(&request))
         (ui::live("locks", table.rows(rows.collect())))
-        (view.command())
+        (view.command(&request))
     };
     Ok(Page::new("locks", "Locks", body).live(5).into())
 }

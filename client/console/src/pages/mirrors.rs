@@ -37,7 +37,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
             "A mirror copies the topics of Apache Kafka or of another Synod cluster with their "
             "offsets. Use it to move to this cluster, or to keep a copy for disasters."
         }
-        (ui::command("synod mirror create old --source kafka1:9092"))
+        (ui::example(&request, "synod mirror create old --source kafka1:9092"))
     };
     let table =
         Table::new(&request, &["Mirror", "Source", "State", "#Topics", "#Lag", "#Lag in time"]);
@@ -52,8 +52,11 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
         (Field::new("rate", "Bytes per second").hint("Such as 50MiB").placeholder("No limit").text())
     };
     let form = ui::form(&request, link("mirror-create", &[]), "Create", fields);
-    let page =
-        Page::new("mirrors", "Mirrors", html! { (ui::live("mirrors", table)) (view.command()) });
+    let page = Page::new(
+        "mirrors",
+        "Mirrors",
+        html! { (ui::live("mirrors", table)) (view.command(&request)) },
+    );
     Ok(page.tools(ui::dialog(&request, "Create mirror", form)).live(2).into())
 }
 
@@ -112,7 +115,11 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
             (ui::button(&request, action, label, if is_grave { Tone::Bad } else { Tone::Neutral }))
         }
     };
-    let page = Page::new("mirrors", name, html! { (ui::live("mirror", content)) (view.command()) });
+    let page = Page::new(
+        "mirrors",
+        name,
+        html! { (ui::live("mirror", content)) (view.command(&request)) },
+    );
     Ok(page.parent("Mirrors", link("mirrors", &[])).tools(tools).live(2).into())
 }
 

@@ -44,13 +44,13 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     ];
     let empty = html! {
         p { "A queue is a share group: any number of workers take its records one by one." }
-        (ui::command("synod queue create jobs"))
+        (ui::example(&request, "synod queue create jobs"))
     };
     let table = Table::new(&request, &columns).empty(ui::empty("No queues", empty));
     let body = html! {
         (table.filter("Filter queues"))
         (ui::live("queues", html! { (view.warnings()) (table.rows(rows.collect())) }))
-        (view.command())
+        (view.command(&request))
     };
     let fields = html! {
         (Field::new("id", "Name").required().text())
@@ -104,7 +104,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     let trend = Trend::sample(&request, id, queue.counts.lag);
     let configs = queue.configs.iter().flatten();
     let configs = configs.map(|(name, value)| (&**name, ui::text(value)));
-    let state = [("State", groups::state(&queue.state))];
+    let state = [("State", groups::state(&queue.state, "No workers connected"))];
     let summary = html! {
         (ui::stats(&[
             ("Waiting", count(queue.counts.waiting)),
@@ -123,7 +123,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
         (ui::live("summary", summary))
         (ui::live("partitions", ui::card("Partitions", partitions(&request, queue))))
         (ui::live("workers", ui::card("Workers", workers(&request, queue))))
-        (view.command())
+        (view.command(&request))
     };
     let to = |action| link(action, &[("id", id)]);
     let alter = ui::form(&request, to("queue-alter"), "Save", config_fields("Unchanged"));
@@ -172,7 +172,7 @@ fn workers(request: &Request, queue: &Queue) -> Markup {
     let work = CommandLine::new("queue work").arg(topic).option("group", &queue.group);
     let empty = html! {
         p { "Start a share consumer, or run a program for each record:" }
-        (ui::command(&format!("{work} -- ./job.sh")))
+        (ui::command(&format!("{} -- ./job.sh", request.shown(&work))))
     };
     let table = Table::new(request, &["Client id", "Host", "Member id", "#Partitions"]);
     table.named("workers").empty(ui::empty("No workers", empty)).rows(rows.collect())

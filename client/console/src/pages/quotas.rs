@@ -29,14 +29,14 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let view = View::<Vec<Quota>>::load(&request, CommandLine::new("quota list")).await?;
     let empty = html! {
         p { "A quota throttles a user, a client id or an IP address on each broker. For example:" }
-        (ui::command("synod quota set --for-user alice producer_byte_rate=10MB"))
+        (ui::example(&request, "synod quota set --for-user alice producer_byte_rate=10MB"))
     };
     let table = Table::new(&request, &["User", "Client id", "IP address", "Quota", "#Limit", ""])
         .empty(ui::empty("No quotas", empty));
     let body = html! {
         (table.filter("Filter quotas"))
         (table.rows(view.report.iter().map(|quota| row(&request, quota)).collect()))
-        (view.command())
+        (view.command(&request))
     };
     let form = ui::form(&request, link("quota-set", &[]), "Set", fields());
     Ok(Page::new("quotas", "Quotas", body).tools(ui::dialog(&request, "Set quota", form)).into())

@@ -49,7 +49,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
             .text())
     };
     let form = ui::form(&request, link("reassign", &[]), "Reassign", fields);
-    let body = html! { (ui::live("reassignments", progress)) (view.command()) };
+    let body = html! { (ui::live("reassignments", progress)) (view.command(&request)) };
     let page = Page::new("reassignments", "Reassignments", body);
     Ok(page.tools(ui::dialog(&request, "Reassign partitions", form)).live(2).into())
 }

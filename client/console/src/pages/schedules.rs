@@ -40,7 +40,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     }
     let empty = html! {
         p { "A scheduled topic holds each record until it is due, and then appends it to its target." }
-        (ui::command("synod topic create reminders-later --config schedule.target=reminders"))
+        (ui::example(&request, "synod topic create reminders-later --config schedule.target=reminders"))
     };
     let table =
         Table::new(&request, &["Topic", "Target", "#Pending", "Next due", "#Late by", "State"])
@@ -106,7 +106,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     let is_all = newest::read(&request, name, &mut |record| pending.add(&request, record)).await?;
     let empty = html! {
         p { "Produce a record with the header synod-delay or synod-deliver-at:" }
-        (ui::command(&format!("echo hello | synod produce {name} --delay 10m")))
+        (ui::example(&request, &format!("echo hello | synod produce {name} --delay 10m")))
     };
     let table = Table::new(&request, &["Due", "Due at (UTC)", "Schedule id", "Key", "Value", ""])
         .empty(ui::empty("No records with a future due time", empty));
@@ -122,7 +122,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
             (ui::notice(Tone::Neutral, html! { "Only the most recently scheduled records are listed." }))
         }
         (table.rows(pending.rows()))
-        (view.command())
+        (view.command(&request))
     };
     let drop = link("schedule-drop", &[("name", name)]);
     let tools = html! {

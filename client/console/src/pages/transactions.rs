@@ -21,7 +21,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     };
     let line = CommandLine::new("transaction list");
     let line = if tab == "all" { line } else { line.flag(tab) };
-    let command = view::equivalent(&line);
+    let command = view::equivalent(&request, &line);
     let (filter, table) = match tab {
         "hanging" => (html! {}, hanging(&request, &View::load(&request, line).await?)),
         _ => by_id(&request, &View::load(&request, line).await?, tab == "open").await?,

@@ -27,12 +27,11 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     });
     let empty = html! {
         p { "Users authenticate with a password on listeners that have SASL enabled." }
-        (ui::command("synod user create alice"))
+        (ui::example(&request, "synod user create alice"))
     };
     let table =
         Table::new(&request, &["User", "Mechanisms", ""]).empty(ui::empty("No users", empty));
-    let body =
-        html! { (table.filter("Filter users")) (table.rows(rows.collect())) (view.command()) };
+    let body = html! { (table.filter("Filter users")) (table.rows(rows.collect())) (view.command(&request)) };
     let dialog = |title, action, submit| {
         let fields = html! {
             (Field::new("name", "User name").required().text())

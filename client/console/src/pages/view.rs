@@ -45,8 +45,8 @@ impl<T: Send + Sync + 'static> View<T> {
     }
 
     /// The command that prints the same in a terminal.
-    pub(super) fn command(&self) -> Markup {
-        equivalent(&self.line)
+    pub(super) fn command(&self, request: &Request) -> Markup {
+        equivalent(request, &self.line)
     }
 }
 
@@ -66,8 +66,8 @@ pub(super) fn warnings(warnings: &[String]) -> Markup {
     }
 }
 
-pub(super) fn equivalent(line: &CommandLine) -> Markup {
-    html! { .equivalent { span .muted { "In a terminal" } (ui::command(&line.to_string())) } }
+pub(super) fn equivalent(request: &Request, line: &CommandLine) -> Markup {
+    html! { .equivalent { span .muted { "In a terminal" } (ui::command(&request.shown(line))) } }
 }
 
 /// Adds each of these form fields that is filled in as the flag of the same name.

@@ -11,59 +11,14 @@ use bytes::Bytes;
 use synod_client::cli::records::Registry;
 use synod_client::consumer::ConsumerRecord;
 
-use super::{Cursor, Limits, Query, Ranges, Scan};
+use super::{Cursor, Limits, Query, Ranges, Row, Scan, uncommitted};
 use crate::response::Problem;
 
 /// Records of one page.
 pub(crate) const PAGE_SIZE: usize = 50;
 
-/// Bytes of a key or value that a list shows.
-const PREVIEW_SIZE: usize = 240;
-
 /// Most partitions that are read at once.
 const ROUND_PARTITIONS: usize = 256;
-
-/// A record in a list. It does not keep the fetched batch in memory.
-pub(crate) struct Row {
-    pub(crate) partition: i32,
-    pub(crate) offset: i64,
-    pub(crate) timestamp: i64,
-    pub(crate) key: Option<Preview>,
-    pub(crate) value: Option<Preview>,
-}
-
-/// The start of a key or value.
-pub(crate) struct Preview {
-    pub(crate) start: Vec<u8>,
-    pub(crate) is_cut: bool,
-    /// The stored size.
-    pub(crate) size: usize,
-    /// The format that it was decoded from.
-    pub(crate) format: Option<&'static str>,
-}
-
-impl Row {
-    pub(crate) async fn new(record: &ConsumerRecord, registry: Option<&Registry>) -> Self {
-        let preview = async |bytes: &Option<Bytes>| {
-            let stored = bytes.as_deref()?;
-            let decoded = async { registry?.decode(stored).await?.ok() }.await;
-            let shown = decoded.as_ref().map_or(stored, |decoded| decoded.json.as_bytes());
-            Some(Preview {
-                start: shown[..shown.len().min(PREVIEW_SIZE)].into(),
-                is_cut: shown.len() > PREVIEW_SIZE,
-                size: stored.len(),
-                format: decoded.as_ref().map(|decoded| decoded.format),
-            })
-        };
-        Self {
-            partition: record.partition,
-            offset: record.offset,
-            timestamp: record.timestamp,
-            key: preview(&record.key).await,
-            value: preview(&record.value).await,
-        }
-    }
-}
 
 struct Partition {
     /// The offsets that have not been read.
@@ -158,6 +113,13 @@ impl Browse {
                 self.merge(index, window, growth, found.remove(&index).unwrap_or_default());
             }
         }
+        if self.has_ended() {
+            let places = self.rows().map(|it| (it.partition, it.offset)).collect();
+            let states = uncommitted(&self.scan.query, places).await?;
+            for row in self.rows.values_mut() {
+                row.state = states.get(&(row.partition, row.offset)).copied();
+            }
+        }
         Ok(())
     }
 
@@ -191,7 +153,7 @@ impl Browse {
         };
         for record in kept {
             tokio::task::coop::consume_budget().await;
-            rows.push_back(Row::new(record, self.scan.query.registry.as_deref()).await);
+            rows.push_back(Row::new(record, &self.scan.query).await);
         }
         rows.drain(..rows.len().saturating_sub(KEPT));
     }

@@ -20,7 +20,7 @@ const BUFFER_SIZE: usize = 4 << 20;
 const MAX_BATCH_SIZE: usize = 32 << 20;
 
 /// Larger records are matched on another thread if the filter is slow.
-const MAX_INLINE_SIZE: usize = 16 << 10;
+pub(super) const MAX_INLINE_SIZE: usize = 16 << 10;
 
 /// Offsets by partition.
 pub(crate) type Ranges = BTreeMap<i32, Range<i64>>;

@@ -1,8 +1,10 @@
 //! Cards, badges, notices and other small parts.
 
 use maud::{Markup, html};
+use synod_client::cli::CommandLine;
 use synod_client::wire::security::Escaped;
 
+use crate::request::Request;
 use crate::response::Problem;
 
 /// Most characters of a name that a page shows.
@@ -92,6 +94,19 @@ pub(crate) fn empty(title: &str, advice: Markup) -> Markup {
 /// A shell command with a button that copies it.
 pub(crate) fn command(line: &str) -> Markup {
     html! { .command { code { (line) } button type="button" data-copy { "Copy" } } }
+}
+
+/// A [`command`] that has no quoted words, for this cluster.
+pub(crate) fn example(request: &Request, line: &str) -> Markup {
+    let (start, program) = line.split_at(line.find(" -- ").unwrap_or(line.len()));
+    let flags = request.shown(&CommandLine::new("example"));
+    command(&format!("{start}{}{program}", flags.trim_start_matches("synod example")))
+}
+
+/// A region that the script fills from the same region of a slower page, and then again at this
+/// interval.
+pub(crate) fn deferred(id: &str, link: &str, seconds: u64, placeholder: Markup) -> Markup {
+    html! { div id=(id) .region data-load=(link) data-seconds=(seconds) { (placeholder) } }
 }
 
 /// A button that returns to the previous page, with what was typed there.

@@ -1,13 +1,15 @@
 //! Keys, values and headers as markup. They are always text; binary data is shown as hex.
 
 use std::fmt::Write;
+use std::ops::Range;
 
-use maud::{Markup, html};
-use synod_client::cli::records::indent;
+use maud::{Markup, PreEscaped, html};
+use synod_client::cli::records::{Filter, indent, tokens};
 use synod_client::wire::security::Escaped;
 
 use super::record_link;
 use crate::records::{Preview, Row};
+use crate::request::{Request, encoded};
 use crate::ui::{self, Tone, format};
 
 /// Bytes of text that a record's page shows.
@@ -33,15 +35,26 @@ pub(super) fn heading() -> Markup {
     }
 }
 
-pub(super) fn row(topic: &str, row: &Row) -> Markup {
+pub(super) fn row(request: &Request, row: &Row) -> Markup {
+    let (topic, view) = (
+        request.query().get("name").unwrap_or_default(),
+        ["contains", "regex", "decode", "key_decoder", "value_decoder"],
+    );
+    let mut link = record_link("record", topic, row.partition, row.offset);
+    link.extend(
+        view.iter().filter_map(|it| Some(format!("&{it}={}", encoded(request.query().get(it)?)))),
+    );
     let size: usize = row.key.iter().chain(&row.value).map(|preview| preview.size).sum();
     html! {
         tr {
-            td { a href=(record_link("record", topic, row.partition, row.offset)) { (time(row.timestamp)) } }
+            td { a href=(link) data-expand aria-expanded="false" { (time(row.timestamp)) } }
             td .number { (row.partition) }
             td .number { (row.offset) }
             td .mono { (preview(row.key.as_ref())) }
-            td .mono { (preview(row.value.as_ref())) }
+            td .mono {
+                @if let Some(state) = row.state { (ui::badge(Tone::Bad, state)) " " }
+                (preview(row.value.as_ref()))
+            }
             td .number.muted { (format::bytes(size as i64)) }
         }
     }
@@ -53,9 +66,14 @@ pub(super) fn time(timestamp: i64) -> String {
 
 fn preview(preview: Option<&Preview>) -> Markup {
     let Some(preview) = preview else { return html! { span .muted { "null" } } };
+    let Preview { bytes, found, is_cut, .. } = preview;
     html! {
         @if let Some(format) = preview.format { (ui::badge(Tone::Neutral, format)) " " }
-        (line(&preview.start, preview.is_cut))
+        @if !preview.is_start { "…" }
+        @match text(bytes, *is_cut).filter(|_| !found.is_empty()) {
+            Some(text) => { (marked(text, found.clone())) @if *is_cut { "…" } }
+            None => (line(bytes, *is_cut)),
+        }
     }
 }
 
@@ -74,19 +92,22 @@ pub(super) fn line(bytes: &[u8], is_cut: bool) -> Markup {
 }
 
 /// A key or value in a form that suits its content, and the name of that form.
-pub(super) fn block(bytes: &[u8], as_hex: bool) -> (Markup, &'static str) {
+pub(super) fn block(bytes: &[u8], as_hex: bool, search: &Filter) -> (Markup, &'static str) {
     let start = &bytes[..bytes.len().min(MAX_TEXT_SIZE)];
     let is_cut = start.len() < bytes.len();
     let (shown, is_cut, form) = match text(start, is_cut).filter(|_| !as_hex) {
         None => {
-            (dump(&bytes[..bytes.len().min(MAX_HEX_SIZE)]), bytes.len() > MAX_HEX_SIZE, "Binary")
+            let dump = dump(&bytes[..bytes.len().min(MAX_HEX_SIZE)]);
+            (html! { (dump) }, bytes.len() > MAX_HEX_SIZE, "Binary")
         }
         Some(text) => match indent(bytes, MAX_TEXT_SIZE) {
-            None => (visible(text), is_cut, "Text"),
-            Some(json) => {
-                let start = &json.as_bytes()[..json.len().min(MAX_TEXT_SIZE)];
-                (visible(&String::from_utf8_lossy(start)), json.len() > MAX_TEXT_SIZE, "JSON")
-            }
+            None => (searched(text, search), is_cut, "Text"),
+            Some(json) if json.len() <= MAX_TEXT_SIZE => return (tree(&json, search), "JSON"),
+            Some(json) => (
+                searched(&String::from_utf8_lossy(&json.as_bytes()[..MAX_TEXT_SIZE]), search),
+                true,
+                "JSON",
+            ),
         },
     };
     let markup = html! {
@@ -94,6 +115,52 @@ pub(super) fn block(bytes: &[u8], as_hex: bool) -> (Markup, &'static str) {
         @if is_cut { p .muted { "Only the start is shown. Download it to see the rest." } }
     };
     (markup, form)
+}
+
+/// Indented JSON in colors. Its objects and arrays can be folded.
+fn tree(json: &str, search: &Filter) -> Markup {
+    let mut markup = String::new();
+    for line in json.lines() {
+        let parts = Vec::from_iter(tokens(line));
+        let content = html! {
+            (&line[..line.len() - line.trim_start().len()])
+            @for (index, token) in parts.iter().enumerate() {
+                @let is_key = parts.get(index + 1) == Some(&":");
+                @match *token {
+                    ":" => " ",
+                    "{" | "}" | "[" | "]" | "," => (token),
+                    _ if is_key => span .key { (searched(token, search)) ":" },
+                    _ if token.starts_with('"') => span .string { (searched(token, search)) },
+                    _ => span .literal { (searched(token, search)) },
+                }
+            }
+        };
+        markup.extend(match parts[..] {
+            [.., "{" | "["] => ["<details open><summary>", &content.0, "</summary>"],
+            ["}" | "]", ..] => ["<div>", &content.0, "</div></details>"],
+            _ => ["<div>", &content.0, "</div>"],
+        });
+    }
+    html! { .code.json { (PreEscaped(markup)) } }
+}
+
+/// A match in the unescaped form marks the whole text.
+fn searched(text: &str, search: &Filter) -> Markup {
+    let found = search.find(text.as_bytes());
+    marked(
+        text,
+        found.map_or(0..0, |it| if it.0.len() == text.len() { it.1 } else { 0..text.len() }),
+    )
+}
+
+fn marked(text: &str, Range { start, end }: Range<usize>) -> Markup {
+    let end = end.min(text.len());
+    html! {
+        @match text.get(start..end).filter(|it| !it.is_empty()) {
+            Some(found) => { (visible(&text[..start])) mark { (visible(found)) } (visible(&text[end..])) }
+            None => (visible(text)),
+        }
+    }
 }
 
 /// The bytes as text, unless they look binary. A cut may have split the last character.
@@ -156,7 +223,7 @@ mod tests {
             (&json.as_bytes()[1..], "Text"),
             (&vec![0xff; 1 << 20][..], "Binary"),
         ] {
-            let (markup, form) = block(bytes, false);
+            let (markup, form) = block(bytes, false, &Filter::default());
             assert_eq!(form, expected);
             assert!(markup.0.len() < 2 * MAX_TEXT_SIZE && markup.0.contains("Only the start"));
         }

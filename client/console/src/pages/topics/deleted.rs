@@ -22,7 +22,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     let body = html! {
         (table.filter("Filter deleted topics"))
         (ui::live("deleted-topics", table.rows(rows)))
-        (view.command())
+        (view.command(&request))
     };
     Ok(Page::new("topics", "Deleted topics", body).parent("Topics", "topics").live(5).into())
 }

@@ -22,7 +22,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     let metadata = cluster.metadata();
     let advice = html! {
         p { "Create one with the button above, or produce a first record:" }
-        (ui::command("echo hello | synod produce greetings"))
+        (ui::example(&request, "echo hello | synod produce greetings"))
     };
     let table = Table::new(&request, &["Name", "Status", "#Partitions", "#Replicas", "#Size"])
         .empty(ui::empty("No topics yet", advice));

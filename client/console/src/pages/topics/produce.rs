@@ -107,7 +107,11 @@ pub(crate) async fn again(request: Request) -> Result<Response, Problem> {
     let dropped =
         if target == &*record.topic { &["timestamp"][..] } else { &["timestamp", "partition"] };
     dropped.iter().for_each(|field| line[field] = Value::Null);
-    let source = format!("{} | jq -c 'del(.{})'", record::command(&record), dropped.join(", ."));
+    let source = format!(
+        "{} | jq -c 'del(.{})'",
+        request.shown(&record::command(&record, false)),
+        dropped.join(", .")
+    );
     write(&request, target, line.to_string(), &source).await
 }
 
@@ -119,7 +123,10 @@ async fn write(
     source: &str,
 ) -> Result<Response, Problem> {
     let receipts = records::produce(request, topic, None, &line.into(), None).await?;
-    let command = format!("{source} | {}", CommandLine::new("produce").arg(topic).flag("json"));
+    let command = format!(
+        "{source} | {}",
+        request.shown(&CommandLine::new("produce").arg(topic).flag("json"))
+    );
     let notice = html! {
         @for (receipt, _) in &receipts {
             @let (partition, offset) = (receipt.partition, receipt.offset.unwrap_or_default());

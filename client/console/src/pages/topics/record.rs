@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use maud::{Markup, html};
 use synod_client::cli::CommandLine;
-use synod_client::cli::records::Registry;
+use synod_client::cli::records::{Part, Registry};
 use synod_client::cluster::Isolation;
 use synod_client::consumer::{ConsumerRecord, Start};
 
 use super::{content, produce, record_link, topic_link};
-use crate::records::{Limits, Query, Reader};
+use crate::records::{Limits, Query, Reader, uncommitted};
 use crate::request::Request;
 use crate::response::{Problem, Response};
 use crate::ui::{self, Page, Tone, format};
@@ -31,17 +31,26 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
         let response = Response::bytes("application/octet-stream", bytes.unwrap_or_default());
         return Ok(response.download(&format!("{topic}-{partition}-{offset}.{part}")));
     }
-    let registry = query.registry.as_deref();
+    let state = uncommitted(&query, [(*partition, *offset)].into()).await?.into_values().next();
+    let command = request.shown(&command(&record, state.is_none()));
     let body = html! {
         (ui::stats(&[
             ("Partition", html! { (partition) }),
             ("Offset", html! { (offset) }),
             ("Time (UTC)", html! { span .time title=(record.timestamp) { (content::time(record.timestamp)) } }),
         ]))
-        (part(&request, "Key", record.key.as_ref(), registry).await)
-        (part(&request, "Value", record.value.as_ref(), registry).await)
-        @if !record.headers.is_empty() { (ui::card("Headers", headers(&record))) }
-        (ui::card("The same on the command line", ui::command(&command(&record).to_string())))
+        #record {
+            @if let Some(state) = state {
+                (ui::notice(Tone::Warning, html! {
+                    strong { (state) ": " } "consumers with read_committed have not received this record."
+                }))
+            }
+            (part(&request, "Key", &record, Part::Key, &query).await)
+            (part(&request, "Value", &record, Part::Value, &query).await)
+            @if !record.headers.is_empty() { (ui::card("Headers", headers(&record))) }
+            a .own-page href=(request.link_with(&[])) { "Open this record" }
+        }
+        (ui::card("The same on the command line", ui::command(&command)))
     };
     let neighbors = record_link("topic", topic, *partition, offset.saturating_sub(10).max(0));
     let edit = produce::can_edit(&record).then(|| produce::form(&request, topic, Some(&record)));
@@ -66,7 +75,8 @@ pub(super) async fn find(request: &Request) -> Result<(ConsumerRecord, Query), P
     let until = Some(Start::Offset(offset.saturating_add(1)));
     // A link to a record also works while its transaction is open.
     let isolation = Isolation::ReadUncommitted;
-    let one = Query { until, isolation, cursor: None, follow: false, ..query.clone() };
+    let query = Query { until, isolation, cursor: None, follow: false, ..query };
+    let one = Query { filter: Default::default(), ..query.clone() };
     match Reader::open(one, Limits::SEARCH, 1).await?.without_decoding().next().await? {
         Some(record) => Ok((record, query)),
         None => Err(Problem::not_found(format!(
@@ -77,32 +87,35 @@ pub(super) async fn find(request: &Request) -> Result<(ConsumerRecord, Query), P
 }
 
 /// The command that prints the record.
-pub(super) fn command(record: &ConsumerRecord) -> CommandLine {
+pub(super) fn command(record: &ConsumerRecord, is_committed: bool) -> CommandLine {
     let command =
         CommandLine::new("consume").arg(&record.topic).option("partition", record.partition);
-    command.option("offset", record.offset).option("count", 1).flag("json")
+    let command = command.option("offset", record.offset).option("count", 1).flag("json");
+    if is_committed { command } else { command.option("isolation", "read-uncommitted") }
 }
 
 async fn part(
     request: &Request,
     title: &str,
-    bytes: Option<&Bytes>,
-    registry: Option<&Registry>,
+    record: &ConsumerRecord,
+    which: Part,
+    query: &Query,
 ) -> Markup {
-    let Some(bytes) = bytes else {
+    let Some(bytes) = which.of(record) else {
         let note = if title == "Value" { "null (a tombstone)" } else { "null" };
         return ui::card(title, html! { p .muted { (note) } });
     };
     let part = title.to_lowercase();
     let as_hex = request.query().get("hex") == Some(&part);
-    let decoded = async { registry.filter(|_| !as_hex)?.decode(bytes).await }.await;
+    let decoded = if as_hex { None } else { query.decoding.decode(record, which).await };
     let (block, form) = match &decoded {
         Some(Ok(decoded)) => {
-            let form = format!("{}, schema {}", decoded.format, decoded.schema_id);
-            (content::block(decoded.json.as_bytes(), false).0, form)
+            let schema = decoded.schema_id.map(|id| format!(", schema {id}")).unwrap_or_default();
+            let form = format!("{}{schema}", decoded.format);
+            (content::block(decoded.json.as_bytes(), false, &query.filter).0, form)
         }
         _ => {
-            let (block, form) = content::block(bytes, as_hex);
+            let (block, form) = content::block(bytes, as_hex, &query.filter);
             (block, form.into())
         }
     };

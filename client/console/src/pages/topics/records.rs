@@ -20,6 +20,15 @@ pub(super) const STREAM: &str = "stream";
 /// How long the page waits for its records. Slower results follow in a stream that can be stopped.
 const INLINE_TIME: Duration = Duration::from_millis(100);
 
+const DECODERS: [(&str, &str); 6] = [
+    ("", "Automatic"),
+    ("schema", "Schema registry"),
+    ("raw", "As stored"),
+    ("hex", "Hex"),
+    ("integer", "Integer"),
+    ("float", "Float"),
+];
+
 pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     let name = request.query().required("name")?;
     let mut query = Query::new(&request, name).await;
@@ -76,9 +85,11 @@ fn search_form(request: &Request, name: &str) -> Markup {
         Field::new(name, label).value(params.get(name).unwrap_or_default()).placeholder(example)
     };
     let is_tail = params.flag("follow");
-    let has_more = ["partition", "offset", "until", "key", "header", "path", "regex", "isolation"]
-        .iter()
-        .any(|it| params.get(it).is_some_and(|value| (*it, value) != ("offset", "beginning")));
+    let has_more = params.iter().any(|(name, value)| {
+        is_selection(name)
+            && !["name", "contains", "decode"].contains(&name)
+            && !["", "beginning"].contains(&value)
+    });
     let view = |label, is_current: bool, offset, follow| {
         let changes = [("offset", offset), ("follow", follow), ("cursor", ""), ("until", "")];
         html! { a href=(request.link_with(&changes)) aria-current=[is_current.then_some("true")] { (label) } }
@@ -102,7 +113,7 @@ fn search_form(request: &Request, name: &str) -> Markup {
                 button .button { "Search" }
             }
             details open[has_more] {
-                summary { "More filters" }
+                summary { "More filters and decoders" }
                 .filters {
                     (field("partition", "Partitions", "all, or 0,3").text())
                     (field("offset", "From offset or time", "42, -1h, 2026-01-31T12:00").text())
@@ -112,6 +123,8 @@ fn search_form(request: &Request, name: &str) -> Markup {
                     (field("header", "Header", "name, or name=value").text())
                     (field("path", "JSON path", "$.items[*].price > 10").text())
                     (field("regex", "Regular expression", "(?i)timeout|denied").text())
+                    (field("key_decoder", "Decode keys as", "").select(&DECODERS))
+                    (field("value_decoder", "Decode values as", "").select(&DECODERS))
                 }
             }
         }
@@ -138,7 +151,7 @@ async fn first_results(request: &Request, query: Query) -> Markup {
 
 fn stream_of(request: &Request, query: Query) -> Response {
     if query.follow {
-        return tail::stream(query);
+        return tail::stream(request.clone(), query);
     }
     let request = request.clone();
     let updates = stream::once(Browse::open(query)).flat_map(move |opened| {
@@ -186,7 +199,7 @@ fn results(request: &Request, browse: &Browse) -> Markup {
             @if count > 0 {
                 .table { table .records {
                     (content::heading())
-                    tbody { @for row in browse.rows() { (content::row(&scan.query.topic.name, row)) } }
+                    tbody { @for row in browse.rows() { (content::row(request, row)) } }
                 } }
             } @else if browse.is_complete() && !scan.query.partitions.is_empty() {
                 (nothing(request, &scan.query.topic.name))
@@ -230,7 +243,7 @@ fn nothing(request: &Request, name: &str) -> Markup {
         let advice = html! { a href=(topic_link("topic", name)) { "Show the newest records" } };
         return ui::empty("No matching records", advice);
     }
-    let command = format!("echo hello | {}", CommandLine::new("produce").arg(name));
+    let command = format!("echo hello | {}", request.shown(&CommandLine::new("produce").arg(name)));
     let advice =
         html! { p { "Produce one with the button above, or run:" } (ui::command(&command)) };
     ui::empty("No records yet", advice)

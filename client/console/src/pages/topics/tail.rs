@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
 use maud::{Markup, html};
+use synod_client::cluster::Isolation;
 use tokio::time::{Instant, timeout};
 
 use super::content;
@@ -31,6 +32,9 @@ pub(super) async fn start(request: &Request, query: &Query) -> Markup {
             span .halted { "Stopped. " a href=(request.link_with(&[])) { "Start again" } }
             button .button type="button" data-stop { "Stop" }
         }
+        @if query.isolation == Isolation::ReadUncommitted {
+            p .muted { "These records may be aborted later. Open one to see its state." }
+        }
         .table { table .records {
             (content::heading())
             tbody data-stream=(request.link_with(&[(STREAM, "true"), ("cursor", &cursor)])) data-limit="500" {}
@@ -43,8 +47,9 @@ fn status(text: &str) -> Markup {
 }
 
 /// After an error the stream ends, and the browser opens it again at the last id.
-pub(super) fn stream(query: Query) -> Response {
-    let tail = Tail { scan: None, query, count: 0, skipped: 0, next_update: Instant::now() };
+pub(super) fn stream(request: Request, query: Query) -> Response {
+    let tail =
+        Tail { request, scan: None, query, count: 0, skipped: 0, next_update: Instant::now() };
     let events = stream::unfold(Some(tail), async |tail| {
         let mut tail = tail?;
         Some(match tail.update().await {
@@ -59,6 +64,7 @@ pub(super) fn stream(query: Query) -> Response {
 }
 
 struct Tail {
+    request: Request,
     query: Query,
     /// Absent before the first update.
     scan: Option<Scan>,
@@ -84,7 +90,7 @@ impl Tail {
             let matches = scan.next(wait).await?;
             count += matches.len();
             for record in &matches[matches.len().saturating_sub(PAGE_SIZE)..] {
-                newest.push_front(Row::new(record, self.query.registry.as_deref()).await);
+                newest.push_front(Row::new(record, &self.query).await);
             }
             newest.truncate(PAGE_SIZE);
         }
@@ -95,7 +101,7 @@ impl Tail {
         if self.skipped > 0 {
             text += &format!(", of which {} came too fast to show", format::count(self.skipped));
         }
-        let rows = html! { @for row in &newest { (content::row(&self.query.topic.name, row)) } };
+        let rows = html! { @for row in &newest { (content::row(&self.request, row)) } };
         let rows = Event::new("prepend", rows.0).at(&Cursor::at_starts(&scan.unread));
         Ok(vec![rows, Event::new("replace", status(&text).0)])
     }
