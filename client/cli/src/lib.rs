@@ -62,6 +62,8 @@ pub use files::properties::{Property, read_properties};
 pub use files::toml_text::toml_error as mistake_in_toml;
 pub use files::toml_text::{text_of_toml, toml_error};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
+#[doc(hidden)]
+pub use inspection::features::TopicFeatures;
 pub use synod_client_core::text_of_file;
 use terminal::output;
 pub use terminal::output::escaped_json;

@@ -28,6 +28,7 @@ pub struct DescribedTopic {
     pub internal: bool,
     pub partitions: Vec<DescribedPartition>,
     pub configs: Vec<DescribedConfig>,
+    pub features: Vec<&'static str>,
 }
 
 /// A partition in `topic describe`.

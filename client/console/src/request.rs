@@ -202,6 +202,11 @@ impl Request {
         Ok(Admin::new(self.cluster().await?))
     }
 
+    /// Connections on which no page waits.
+    pub(crate) async fn background_admin(&self) -> Result<Admin, Problem> {
+        Ok(Admin::new(self.client()?.cluster_for(Purpose::Background).await?))
+    }
+
     /// The command for a terminal. It names this broker, since the reader's default may be another
     /// cluster.
     pub(crate) fn shown(&self, command: &CommandLine) -> String {

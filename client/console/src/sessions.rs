@@ -54,6 +54,8 @@ impl Credentials {
 pub(crate) enum Purpose {
     General,
     Controller,
+    /// For deferred regions, which send many requests.
+    Background,
 }
 
 /// One user's Kafka client.
@@ -65,7 +67,7 @@ pub(crate) struct Client {
     /// When a browser's session ends. Basic authentication has no end.
     ends: Cell<Option<Instant>>,
     /// By [`Purpose`].
-    clusters: [Mutex<Option<Cluster>>; 2],
+    clusters: [Mutex<Option<Cluster>>; 3],
     /// Shared, because each producer opens connections and leaves state on the brokers.
     producer: RefCell<Option<Producer>>,
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod deadline;
 pub(crate) mod each_broker;
+pub(crate) mod features;
 pub(crate) mod retention;
 pub(crate) mod sizes;
 pub(crate) mod survey;

@@ -1,5 +1,5 @@
-// The console's only script: live updates, keyboard navigation and the theme. It never parses a
-// record, and inserts only markup that the server has rendered.
+// The console's only script: live updates, forms, keyboard navigation and the theme. It never
+// parses a record, and inserts only markup that the server has rendered.
 
 /** The style sheet follows the system's theme unless the user has chosen one. */
 function applyTheme() {
@@ -127,6 +127,126 @@ function showOffline(isOffline) {
   document.getElementById("offline")?.toggleAttribute("hidden", !isOffline);
 }
 
+/**
+ * A network error is returned as a page with a notice.
+ * @param {string | URL} url
+ * @param {RequestInit} options
+ */
+async function load(url, options = {}) {
+  const response = await fetch(url, options).catch(() => Response.error());
+  const failure = '<div class="notice bad" role="alert">This broker does not respond.</div>';
+  const markup = await response.text().catch(() => "");
+  const page = new DOMParser().parseFromString(markup, "text/html");
+  return { response, page, problem: page.querySelector(".notice.bad") ?? parse(failure) };
+}
+
+/**
+ * Fills a region with `data-load`, and refreshes it for as long as it is on the page.
+ * @param {HTMLElement} region
+ */
+async function fill(region) {
+  const { load: url = "", seconds } = region.dataset;
+  delete region.dataset.load;
+  while (region.isConnected) {
+    const began = performance.now();
+    const { page, problem } = await load(url);
+    const fresh = page.getElementById(region.id);
+    if (fresh?.innerHTML !== region.innerHTML) region.replaceChildren(...(fresh?.childNodes ?? [problem]));
+    const pause = Math.max(1000 * Number(seconds), 10 * (performance.now() - began));
+    // A hidden tab gets no frames.
+    await new Promise((resolve) => setTimeout(() => requestAnimationFrame(resolve), pause));
+  }
+}
+
+/** @param {HTMLAnchorElement} link */
+async function toggleRecord(link) {
+  const row = link.closest("tr");
+  if (link.ariaExpanded === "false") return row?.nextElementSibling?.remove();
+  const details = document.createElement("tr");
+  const cell = Object.assign(details.insertCell(), { colSpan: 6, textContent: "Loading…" });
+  row?.after(details);
+  const { page, problem } = await load(link.href);
+  cell.replaceChildren(page.getElementById("record") ?? problem);
+  showMatches(cell);
+}
+
+/** @param {ParentNode} parent */
+function showMatches(parent) {
+  for (const code of all(".code", parent)) {
+    code.scrollTop = (code.querySelector("mark")?.offsetTop ?? 0) - code.clientHeight / 2;
+  }
+}
+
+/** @param {HTMLFormElement} form */
+function fieldsOf(form) {
+  return new URLSearchParams([...new FormData(form)].map(([name, value]) => [name, `${value}`]));
+}
+
+let filtering = new AbortController();
+
+/**
+ * Replaces the page around a field, which keeps its focus.
+ * @param {HTMLInputElement | HTMLSelectElement} field
+ * @param {HTMLFormElement} form
+ */
+async function filter(field, form) {
+  filtering.abort();
+  filtering = new AbortController();
+  const { signal } = filtering;
+  await new Promise((resolve) => setTimeout(resolve, 200));
+  const url = `?${new URLSearchParams([...fieldsOf(form)].filter(([, value]) => value))}`;
+  const { page } = await load(url, { signal });
+  if (signal.aborted || document.activeElement !== field) return;
+  let fresh = page.querySelector(`[role=search] [name="${field.name}"]:not([type=hidden])`);
+  if (!fresh) return form.submit();
+  for (const region of all(".region[data-seconds]")) page.getElementById(region.id)?.replaceWith(region);
+  /** @type {HTMLElement} */
+  let kept = field;
+  while (kept.parentElement && fresh.parentElement && !kept.matches("main")) {
+    const siblings = [...fresh.parentElement.childNodes];
+    for (const node of [...kept.parentElement.childNodes]) if (node !== kept) node.remove();
+    kept.before(...siblings.slice(0, siblings.indexOf(fresh)));
+    kept.after(...siblings.slice(siblings.indexOf(fresh) + 1));
+    kept = kept.parentElement;
+    fresh = fresh.parentElement;
+  }
+  if (kept.dataset.stream) kept.dataset.stream = fresh.getAttribute("data-stream") ?? "";
+  history.replaceState(null, "", url);
+  start();
+}
+
+/**
+ * Shows an error in the form, which keeps its values.
+ * @param {HTMLFormElement} form
+ */
+async function post(form) {
+  form.ariaBusy = "true";
+  form.querySelector(".notice")?.remove();
+  const options = { method: "POST", body: fieldsOf(form) };
+  const { response, page, problem } = await load(form.getAttribute("action") ?? "", options);
+  form.ariaBusy = null;
+  if (!response.ok && !response.redirected) return form.lastElementChild?.before(problem);
+  history.pushState(null, "", response.redirected ? response.url : location.href);
+  addEventListener("popstate", () => location.reload());
+  document.title = page.title;
+  document.body = page.body;
+  scrollTo(0, 0);
+  start();
+}
+
+document.addEventListener("input", ({ target }) => {
+  const isField = target instanceof HTMLInputElement || target instanceof HTMLSelectElement;
+  if (isField && target.form?.matches("[role=search]")) void filter(target, target.form);
+});
+
+document.addEventListener("submit", (event) => {
+  const form = event.target;
+  filtering.abort();
+  if (!(form instanceof HTMLFormElement) || !form.matches("body:not(.plain) .fields[method=post]")) return;
+  event.preventDefault();
+  if (!form.ariaBusy) void post(form);
+});
+
 /** @param {Element} button */
 async function copy(button) {
   const code = button.previousElementSibling;
@@ -174,8 +294,14 @@ document.addEventListener("keydown", (event) => {
   shortcut?.();
 });
 
-document.addEventListener("click", ({ target }) => {
-  if (!(target instanceof Element)) return;
+document.addEventListener("click", (event) => {
+  const { target } = event;
+  if (!(target instanceof Element) || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  if (target.ariaExpanded) {
+    event.preventDefault();
+    target.ariaExpanded = String(target.ariaExpanded === "false");
+    if (target instanceof HTMLAnchorElement) void toggleRecord(target);
+  }
   if (target.matches("[data-theme-switch]")) switchTheme();
   if (target.matches("[data-back]")) history.back();
   if (target.matches("[data-copy]")) void copy(target);
@@ -199,7 +325,7 @@ document.addEventListener("visibilitychange", () => {
   for (const stream of streams) stream.followVisibility();
 });
 
-document.addEventListener("DOMContentLoaded", () => {
+function start() {
   // The address bar should hold a link that can be shared.
   const url = new URL(location.href);
   if (url.searchParams.has("notice")) {
@@ -207,8 +333,13 @@ document.addEventListener("DOMContentLoaded", () => {
     history.replaceState(null, "", url);
   }
   all("body.plain").forEach(focusFirstField);
+  all("[data-load]").forEach(fill);
+  showMatches(document);
+  for (const stream of streams.splice(0)) stream.end();
+  document.body.classList.remove("stopped");
   streams.push(...all("[data-stream]").map((element) => new Stream(element)));
   for (const stream of streams) stream.followVisibility();
-});
+}
 
+document.addEventListener("DOMContentLoaded", start);
 applyTheme();

@@ -6,6 +6,7 @@ use serde_json::json;
 use synod_client::cli::CommandLine;
 use synod_client::wire::security::{Acl, PatternType, Permission};
 
+use super::topics::topic_page;
 use super::view::{View, choice, with_options};
 use crate::action::Action;
 use crate::request::{Request, link};
@@ -48,16 +49,23 @@ fn json_name(value: impl Serialize) -> String {
     json!(value).as_str().unwrap_or_default().into()
 }
 
+/// With `name`, this is a tab of that topic.
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let principal = request.params().get("principal");
     let line = principal.into_iter().fold(CommandLine::new("acl list"), CommandLine::arg);
+    let topic = request.params().get("name");
+    let line = topic.into_iter().fold(line, |line, name| line.option("topic", name));
+    let page = |body| match topic {
+        Some(name) => topic_page(name, "topic-acls", body),
+        None => Page::new("acls", "ACLs", body),
+    };
     let view = match View::<Vec<Acl>>::load(&request, line).await {
         Err(problem) if problem.message.ends_with("(SECURITY_DISABLED)") => {
             let advice = html! {
                 p { "Every client may do everything. Set acl.enabled and acl.super_users on all brokers:" }
                 (ui::command("synod serve --set acl.enabled=true --set acl.super_users=User:admin"))
             };
-            return Ok(Page::new("acls", "ACLs", ui::empty("ACLs are not enabled", advice)).into());
+            return Ok(page(ui::empty("ACLs are not enabled", advice)).into());
         }
         view => view?,
     };
@@ -77,8 +85,8 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
         (table.rows(view.report.iter().map(|acl| row(&request, acl)).collect()))
         (view.command(&request))
     };
-    let form = ui::form(&request, link("acl-create", &[]), "Add", fields(principal));
-    Ok(Page::new("acls", "ACLs", body).tools(ui::dialog(&request, "Add ACL", form)).into())
+    let form = ui::form(&request, link("acl-create", &[]), "Add", fields(principal, topic));
+    Ok(page(body).tools(ui::dialog(&request, "Add ACL", form)).into())
 }
 
 fn row(request: &Request, acl: &Acl) -> Vec<Cell> {
@@ -100,17 +108,19 @@ fn row(request: &Request, acl: &Acl) -> Vec<Cell> {
     ]
 }
 
-fn fields(principal: Option<&str>) -> Markup {
+fn fields(principal: Option<&str>, topic: Option<&str>) -> Markup {
     html! {
         (Field::new("principal", "Principal")
             .value(principal.unwrap_or_default())
-            .hint("A user name, CN=name for a certificate, or * for all users")
+            .hint("A user name, Group:name, CN=name for a certificate, or * for all users")
             .required()
             .text())
         (Field::new("permission", "Permission").select(&PERMISSIONS))
         (Field::new("operation", "Operation").select(&OPERATIONS))
         (Field::new("resource", "Resource").select(&RESOURCES))
-        (Field::new("name", "Resource name").hint("* for all; the cluster needs no name").text())
+        (Field::new("name", "Resource name")
+            .value(topic.unwrap_or_default())
+            .hint("* for all; the cluster needs no name").text())
         (Field::new("prefixed", "The name is a prefix").checkbox())
         (Field::new("host", "Client IP address").placeholder("Any").text())
     }

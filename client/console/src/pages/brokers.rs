@@ -20,7 +20,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let rows = view.report.iter().map(|broker| {
         let RegisteredBroker { id, kafka, rack, .. } = &broker.status.broker;
         vec![
-            Cell::text(format!("Broker {id}")).sorted_by(i64::from(*id)),
+            Cell::link(format!("Broker {id}"), format!("broker?id={id}")).sorted_by(i64::from(*id)),
             Cell::markup(state(broker)),
             Cell::text(kafka),
             optional_cell(rack),
@@ -44,7 +44,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     Ok(Page::new("brokers", "Brokers", body).tools(tools).live(3).into())
 }
 
-fn state(broker: &ListedBroker) -> Markup {
+pub(super) fn state(broker: &ListedBroker) -> Markup {
     html! {
         span .row title=[broker.error.as_deref()] {
             @if broker.status.broker.lost { (ui::badge(Tone::Bad, "Offline")) }
@@ -59,7 +59,7 @@ fn state(broker: &ListedBroker) -> Markup {
     }
 }
 
-fn buttons(request: &Request, broker: &ListedBroker) -> Markup {
+pub(super) fn buttons(request: &Request, broker: &ListedBroker) -> Markup {
     let id = broker.status.broker.id.to_string();
     let button = |operation, label, tone| {
         let action = link("broker-operate", &[("operation", operation), ("broker", &id)]);

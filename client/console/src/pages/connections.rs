@@ -9,11 +9,9 @@ use crate::request::Request;
 use crate::response::{Problem, Response};
 use crate::ui::{self, Cell, Page, Table, Tone};
 
-const COLUMNS: [&str; 10] = [
-    "Client id",
-    "Principal",
-    "Address",
-    "Software",
+const COLUMNS: [&str; 8] = [
+    "Client",
+    "Principal and address",
     "#Broker",
     "#Age",
     "#Idle",
@@ -25,14 +23,10 @@ const COLUMNS: [&str; 10] = [
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let view = View::<Connections>::load(&request, CommandLine::new("cluster connections")).await?;
     let rows = view.report.connections.iter().map(|it| {
-        let address = html! {
-            (it.address) @if it.tls { " " (ui::badge(Tone::Good, "TLS")) }
-        };
+        let address = format!("{}{}", it.address, if it.tls { ", TLS" } else { "" });
         vec![
-            optional_cell(&it.client_id),
-            optional_cell(&it.principal),
-            Cell::markup(address).sorted_as(&it.address.to_string()),
-            optional_cell(&it.software),
+            two_lines(&it.client_id, it.software.as_deref().unwrap_or_default()),
+            two_lines(&it.principal, &address),
             Cell::number(signed(it.broker)),
             duration_cell(signed(it.age_ms)),
             duration_cell(signed(it.idle_ms)),
@@ -48,4 +42,10 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
         (view.command(&request))
     };
     Ok(Page::new("connections", "Connections", body).live(5).into())
+}
+
+fn two_lines(name: &Option<String>, detail: &str) -> Cell {
+    let name = name.as_deref().unwrap_or("–");
+    let markup = html! { .name { (ui::text(name)) } small .name.muted { (ui::text(detail)) } };
+    Cell::markup(markup).sorted_as(&format!("{name} {detail}"))
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use maud::{Markup, html};
-use synod_client::admin::{Admin, GroupDescription, ListedGroup, PartitionLag};
+use synod_client::admin::{Admin, GroupDescription, ListedGroup, PartitionLag, ReachableGroups};
 use synod_client::cli::CommandLine;
 use synod_client::cluster::TopicPartition;
 use tokio::time::timeout;
@@ -32,13 +32,7 @@ type Lags = BTreeMap<TopicPartition, PartitionLag>;
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let admin = request.admin().await?;
     let found = admin.reachable_groups().await;
-    let silent = found.silent.iter().map(|(broker, error)| {
-        format!("Broker {broker} did not respond, so its groups are missing: {error}")
-    });
-    let mut warnings: Vec<String> = silent.collect();
-    if !found.leaderless.is_empty() {
-        warnings.push("Groups may be missing: __consumer_offsets has offline partitions.".into());
-    }
+    let warnings = missing(&found);
     let columns = ["Group", "State", "Topics", "#Time lag", "#Record lag", "Trend"];
     let table = Table::new(&request, &columns).empty(ui::empty(
         "No consumer groups",
@@ -60,6 +54,18 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
         (equivalent(&request, &CommandLine::new("group list")))
     };
     Ok(Page::new("groups", "Consumer groups", body).live(3).into())
+}
+
+/// Why the list may be incomplete.
+pub(super) fn missing(found: &ReachableGroups) -> Vec<String> {
+    let silent = found.silent.iter().map(|(broker, error)| {
+        format!("Broker {broker} did not respond, so its groups are missing: {error}")
+    });
+    let mut warnings: Vec<String> = silent.collect();
+    if !found.leaderless.is_empty() {
+        warnings.push("Groups may be missing: __consumer_offsets has offline partitions.".into());
+    }
+    warnings
 }
 
 async fn row(request: &Request, admin: &Admin, group: &ListedGroup) -> Vec<Cell> {

@@ -3,6 +3,7 @@
 pub(crate) mod acls;
 pub(crate) mod api;
 pub(crate) mod backups;
+pub(crate) mod broker;
 pub(crate) mod brokers;
 pub(crate) mod connections;
 pub(crate) mod dead_letters;
@@ -18,6 +19,7 @@ pub(crate) mod quotas;
 pub(crate) mod reassignments;
 mod reset;
 pub(crate) mod schedules;
+pub(crate) mod settings;
 pub(crate) mod topics;
 pub(crate) mod transactions;
 mod trend;

@@ -35,6 +35,7 @@ const SECTIONS: [(&str, &[Entry]); 5] = [
         "Operations",
         &[
             ("brokers", "Brokers", 'b', "M2 2h12v5H2zM2 9h12v5H2zM5 4.5h.1M5 11.5h.1"),
+            ("settings", "Settings", 'e', "M2 5h12M2 11h12M5 3v4M11 9v4"),
             ("reassignments", "Reassignments", 'r', "M2 5h11l-3-3M14 11H3l3 3"),
             ("mirrors", "Mirrors", 'm', "M8 2v12M5.5 4L2 8l3.5 4zM10.5 4L14 8l-3.5 4z"),
             ("backups", "Backups", 'z', "M2 3h12v3H2zM3 6v7h10V6M6.5 9h3"),
@@ -125,6 +126,7 @@ impl Page {
 
     fn sections(&self, root: &str) -> Markup {
         html! {
+            button .button type="button" data-menu aria-expanded="false" { "Menu" }
             @for (heading, entries) in SECTIONS {
                 @if !heading.is_empty() { h2 { (heading) } }
                 @for (link, label, key, icon) in entries {

@@ -193,7 +193,9 @@ impl<'a> Table<'a> {
                         (self.heading(column, is_sortable && total > 1))
                     } } }
                     tbody { @for row in rows { tr { @for (cell, title) in row.iter().zip(self.columns) {
-                        td .number[title.starts_with('#')] { (cell.render()) }
+                        td .number[title.starts_with('#')] data-label=(title.trim_start_matches('#')) {
+                            (cell.render())
+                        }
                     } } } }
                 }
             }

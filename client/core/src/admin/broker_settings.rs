@@ -9,7 +9,7 @@ use synod_wire::messages::incremental_alter_configs::{
 
 use super::configs::{alterable, entry};
 use super::topics::moved;
-use super::{Admin, ConfigChange, ConfigEntry, answered, only};
+use super::{Admin, ConfigChange, ConfigEntry, ConfigResource, answered, only};
 use crate::Error;
 
 /// The resource type of a broker. With an empty name, it stands for all brokers.
@@ -34,18 +34,34 @@ impl Admin {
     /// All settings of one broker. The request is not retried.
     #[doc(hidden)]
     pub async fn broker_settings(&self, id: i32) -> Result<Vec<BrokerSetting>, Error> {
+        self.documented_settings(&ConfigResource::Broker(id)).await
+    }
+
+    /// As [`Admin::describe_config`], with descriptions and without retries.
+    #[doc(hidden)]
+    pub async fn documented_settings(
+        &self,
+        resource: &ConfigResource,
+    ) -> Result<Vec<BrokerSetting>, Error> {
         let request = DescribeConfigsRequest {
             resources: vec![DescribeConfigsResource {
-                resource_type: BROKER,
-                resource_name: id.to_string().into(),
+                resource_type: resource.kind(),
+                resource_name: resource.name().into(),
                 configuration_keys: None,
             }],
             include_documentation: true,
             ..DescribeConfigsRequest::default()
         };
-        let response = self.cluster.broker(id).await?.send(&request).await?;
-        let result = only(response.results, "cluster")?;
-        answered("cluster", result.error_code, &result.error_message)?;
+        let (response, context) = match resource {
+            ConfigResource::Topic(_) => {
+                (self.cluster.ask_any(&request).await?, resource.to_string())
+            }
+            ConfigResource::Broker(id) => {
+                (self.cluster.broker(*id).await?.send(&request).await?, "cluster".into())
+            }
+        };
+        let result = only(response.results, &context)?;
+        answered(&context, result.error_code, &result.error_message)?;
         let setting = |it: DescribeConfigsResourceResult| BrokerSetting {
             description: it.documentation.as_deref().unwrap_or_default().to_owned(),
             entry: entry(it),

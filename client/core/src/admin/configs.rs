@@ -30,14 +30,14 @@ pub enum ConfigResource {
 }
 
 impl ConfigResource {
-    fn kind(&self) -> i8 {
+    pub(super) fn kind(&self) -> i8 {
         match self {
             Self::Topic(_) => 2,
             Self::Broker(_) => 4,
         }
     }
 
-    fn name(&self) -> String {
+    pub(super) fn name(&self) -> String {
         match self {
             Self::Topic(name) => name.clone(),
             Self::Broker(id) => id.to_string(),

@@ -93,6 +93,12 @@ impl PendingLetters {
             && self.unfinished.as_ref().is_none_or(|it| offset >= self.end || contains(it, offset))
     }
 
+    /// Whether any is pending, in a partition that begins at `start`.
+    pub fn has_any(&self, start: i64) -> bool {
+        let edges = self.ranges.iter().chain(self.unfinished.iter().flatten());
+        edges.map(|it| it.start.max(start)).any(|it| it < self.end && self.contains(it))
+    }
+
     pub(super) fn remove(&mut self, gone: Range<i64>) {
         if !gone.is_empty() {
             let rests = |it: &Range<i64>| {

@@ -9,6 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use args::{
+    AddPartitionsArgs, CreateArgs, DeleteArgs, DescribeArgs, ListArgs, TopicCommand, TrimArgs,
+};
 use serde::Serialize;
 use synod_client_core::Error;
 use synod_client_core::admin::{Admin, ConfigEntry, ConfigResource, ConfigSource, NewTopic};
@@ -21,15 +24,13 @@ use synod_wire::ErrorCode;
 use super::{consume, produce, reassignments};
 use crate::arguments::topic_names::{self, Patterns, suggesting};
 use crate::arguments::{offset_argument, schedule, time};
+use crate::inspection::features::TopicFeatures;
 use crate::inspection::sizes::Sizes;
 use crate::reports::{DescribedConfig, DescribedPartition, DescribedTopic, ListedTopic};
 use crate::terminal::amounts::bytes;
 use crate::terminal::each::{Outcome, for_each};
 use crate::terminal::output::{Failure, all_well, complain, print, print_table, shown, warn};
 use crate::terminal::prompt;
-use args::{
-    AddPartitionsArgs, CreateArgs, DeleteArgs, DescribeArgs, ListArgs, TopicCommand, TrimArgs,
-};
 
 pub(crate) async fn run(command: TopicCommand) -> Result<(), Failure> {
     match command {
@@ -170,7 +171,7 @@ async fn describe(args: DescribeArgs) -> Result<(), Failure> {
     if args.regex && topics.is_empty() {
         return Err(Patterns::new(&args.topics)?.no_match());
     }
-    let mut described = Vec::new();
+    let (mut described, features) = (Vec::new(), TopicFeatures::load(&admin).await);
     for topic in topics {
         let resource = ConfigResource::Topic(topic.name.to_string());
         let configs = admin.describe_config(&resource).await?;
@@ -180,17 +181,15 @@ async fn describe(args: DescribeArgs) -> Result<(), Failure> {
         let cluster = admin.cluster();
         let starts = cluster.list_offsets(partitions(), OffsetSpec::Beginning, isolation).await;
         let ends = cluster.list_offsets(partitions(), OffsetSpec::End, isolation).await;
-        let is_compacted = configs.iter().any(|config| {
-            let value = config.value.as_deref().unwrap_or_default();
-            config.name == "cleanup.policy" && value.contains("compact")
-        });
+        let features = features.of(&topic.name, &configs);
         let mut schedules = match schedule::is_scheduled(&configs) {
             true => schedule::statuses(&admin, &topic).await,
             false => BTreeMap::new(),
         };
         let mut topic = describe_topic(&topic, configs, &starts, &ends, args.all);
         topic.partitions.iter_mut().for_each(|it| it.schedule = schedules.remove(&it.partition));
-        if is_compacted {
+        topic.features = features;
+        if topic.features.contains(&"compacted") {
             describe_compaction(&admin, &mut topic).await;
         }
         described.push(topic);
@@ -261,6 +260,7 @@ fn describe_topic(
         internal: topic.is_internal,
         partitions: topic.partitions.iter().map(partition).collect(),
         configs,
+        features: Vec::new(),
     }
 }
 
@@ -273,7 +273,8 @@ fn offset_in(
 
 fn print_description(topic: &DescribedTopic) -> Result<(), Failure> {
     let count = topic.partitions.len();
-    print(&format!("topic {}  id {}  partitions {count}\n", topic.name, topic.id))?;
+    let features = String::from_iter(topic.features.iter().flat_map(|it| ["  ", it]));
+    print(&format!("topic {}  id {}  partitions {count}{features}\n", topic.name, topic.id))?;
     let ids = |ids: &[i32]| ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
     let row = |p: &DescribedPartition| {
         [

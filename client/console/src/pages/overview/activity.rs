@@ -38,6 +38,7 @@ pub(super) struct Activity {
     pub(super) stored_bytes: Option<i64>,
     pub(super) disk_bytes: Option<i64>,
     pub(super) disk_free_bytes: Option<i64>,
+    pub(super) disk_fault: Option<String>,
     pub(super) events: Vec<Event>,
 }
 

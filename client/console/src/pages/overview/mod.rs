@@ -1,6 +1,7 @@
 //! The first page: health, charts, the grid of partitions, the timeline and the brokers.
 
 mod activity;
+pub(crate) mod attention;
 mod grid;
 mod health;
 mod timeline;
@@ -52,6 +53,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     };
     let body = html! {
         (ui::live("health", health))
+        (ui::deferred("attention", "attention", 10, html! {}))
         @if brokers.is_empty() {
             (grid)
             p .muted { "Charts, ballots and the timeline need the permission Describe on the cluster." }
@@ -91,7 +93,8 @@ fn broker_table(
             None => Cell::text(""),
         };
         vec![
-            Cell::link(format!("Broker {}", broker.id), "brokers").sorted_by(broker.id.into()),
+            Cell::link(format!("Broker {}", broker.id), format!("broker?id={}", broker.id))
+                .sorted_by(broker.id.into()),
             Cell::markup(state).sorted_by(broker.lost.into()),
             Cell::text(&broker.kafka),
             Cell::text(broker.rack.clone().unwrap_or_default()),

@@ -1,5 +1,6 @@
 //! The pages of topics and their records.
 
+pub(crate) mod consumers;
 mod content;
 pub(crate) mod deleted;
 pub(crate) mod list;
@@ -8,6 +9,7 @@ pub(crate) mod produce;
 pub(crate) mod record;
 pub(crate) mod records;
 pub(crate) mod settings;
+pub(crate) mod summary;
 mod tail;
 
 use maud::{Markup, html};
@@ -17,11 +19,18 @@ use crate::request::encoded;
 use crate::ui::{self, Page, Tone};
 
 /// One of a topic's tabs. `page` is the name of its route.
-fn topic_page(name: &str, page: &str, body: Markup) -> Page {
-    let tabs =
-        [("Records", "topic"), ("Partitions", "topic-partitions"), ("Settings", "topic-settings")];
+pub(super) fn topic_page(name: &str, page: &str, body: Markup) -> Page {
+    let tabs = [
+        ("Records", "topic"),
+        ("Partitions", "topic-partitions"),
+        ("Consumers", "topic-consumers"),
+        ("ACLs", "topic-acls"),
+        ("Settings", "topic-settings"),
+    ];
     let tabs = tabs.map(|(label, it)| (label, topic_link(it, name), it == page));
-    Page::new("topics", name, html! { (ui::tabs(&tabs)) (body) }).parent("Topics", "topics")
+    let summary = summary::placeholder(name);
+    Page::new("topics", name, html! { (summary) (ui::tabs(&tabs)) (body) })
+        .parent("Topics", "topics")
 }
 
 fn topic_link(page: &str, name: &str) -> String {
