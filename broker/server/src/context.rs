@@ -48,6 +48,7 @@ struct Connection {
     /// Until then it is over a quota.
     muted_until: Mutex<Option<Instant>>,
     grants: Mutex<rights::Grants>,
+    groups: arc_swap::ArcSwap<Vec<String>>,
     had_unhosted_batch: AtomicBool,
     misdirected_until: Mutex<Option<Instant>>,
 }
@@ -67,6 +68,7 @@ impl Context {
             hang_up: Arc::default(),
             muted_until: Mutex::default(),
             grants: Mutex::default(),
+            groups: Default::default(),
             had_unhosted_batch: AtomicBool::default(),
             misdirected_until: Mutex::default(),
         });

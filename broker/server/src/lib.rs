@@ -40,3 +40,4 @@ pub use peers::{Dialer, dialer_of};
 pub use random::{random_id, random_topic_id};
 pub use run::{MirrorHost, Program, Recovery, Repair, RepairPlan, ServeError, run};
 pub use security::audit::AUDIT;
+pub use security::token_user;

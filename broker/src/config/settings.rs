@@ -490,6 +490,7 @@ pub(super) static SETTINGS: &[Setting] = &[
          it here."
     ),
     setting!(oauth.subject_claim, "Token claim that contains the user name."),
+    setting!(oauth.groups_claim, "Token claim with the user's groups, for Group: principals."),
     setting!(acl.enabled, "Whether ACLs are enforced."),
     setting!(acl.super_users, "Principals that may perform any operation, regardless of ACLs."),
     Setting {

@@ -7,9 +7,9 @@ use synod_client::security::subject;
 use synod_wire::security::{Mechanism, Protocol};
 
 use super::{
-    ByteSize, ClientAuth, Cluster, HostPort, LogFormat, LogLevel, PeerTls, ReplicaSelector, Seed,
+    ByteSize, ClientAuth, Cluster, HostPort, LogFormat, LogLevel, NotAValue, PeerTls,
+    ReplicaSelector, Seed, parse_duration, show_duration,
 };
-use super::{NotAValue, parse_duration, show_duration};
 
 /// A type of setting.
 pub(super) trait Value: Sized {
@@ -92,10 +92,16 @@ impl Value for Vec<String> {
     const EXPECTED: &'static str = "principals such as User:admin;User:CN=backup";
 
     fn read(text: &str) -> Result<Vec<String>, NotAValue> {
-        let text = text.replace(", User:", ";User:").replace(",User:", ";User:");
-        let principals = text.split(';').map(str::trim).filter(|it| !it.is_empty());
-        let names = principals.map(|it| it.strip_prefix("User:").ok_or(NotAValue));
-        names.map(|name| Ok(format!("User:{}", subject::normalized(name?)))).collect()
+        let text = ["User:", "Group:"].iter().fold(text.to_owned(), |text, kind| {
+            let separated = format!(";{kind}");
+            text.replace(&format!(", {kind}"), &separated).replace(&format!(",{kind}"), &separated)
+        });
+        let principal = |text: &str| match text.split_once(':') {
+            Some(("User", name)) => Ok(format!("User:{}", subject::normalized(name))),
+            Some(("Group", _)) => Ok(text.into()),
+            _ => Err(NotAValue),
+        };
+        text.split(';').map(str::trim).filter(|it| !it.is_empty()).map(principal).collect()
     }
 
     fn show(&self) -> Option<toml::Value> {

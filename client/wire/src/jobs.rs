@@ -173,8 +173,9 @@ pub trait Jobs {
     ) -> JobFuture<'a, Each<()>>;
 }
 
-/// The queues for a user who has authenticated, or for an anonymous client, at an address.
-pub type JobsOf = Arc<dyn Fn(Option<&str>, IpAddr) -> Box<dyn Jobs> + Send + Sync>;
+/// The queues for an authenticated user with their groups, or for an anonymous client, at an
+/// address.
+pub type JobsOf = Arc<dyn Fn(Option<&str>, &[String], IpAddr) -> Box<dyn Jobs> + Send + Sync>;
 
 /// An operation of OperateCluster. Any broker serves it, and responds with JSON.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -118,7 +118,10 @@ impl Login<'_> {
                     exchange = next;
                     continue;
                 }
-                Ok((answer, Step::Done { user, lifetime })) if self.is_same(mechanism, &user) => {
+                Ok((answer, Step::Done { user, groups, lifetime }))
+                    if self.is_same(mechanism, &user) =>
+                {
+                    self.context.set_groups(groups);
                     let longest = Some(self.listener.config.sasl.session_lifetime);
                     let lifetime =
                         lifetime.into_iter().chain(longest.filter(|it| !it.is_zero())).min();

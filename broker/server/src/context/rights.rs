@@ -58,6 +58,12 @@ impl Grants {
 }
 
 impl Context {
+    /// Sets the user's `Group:` principals. Each re-authentication may change them.
+    pub(crate) fn set_groups(&self, groups: Vec<String>) {
+        self.connection.groups.store(groups.into());
+        self.connection.grants.lock().unwrap_or_else(PoisonError::into_inner).all.clear();
+    }
+
     /// Whether access rules bind this client.
     pub(crate) fn is_checked(&self) -> bool {
         self.config().acl.enabled && self.connection.client.listener.is_some()
@@ -114,7 +120,13 @@ impl Context {
     ) -> Result<(), ErrorCode> {
         let judge = |image: &MetadataImage, operation| {
             let (principal, host) = (self.principal(), self.peer().ip());
-            self.judge(image, &Access { principal, host, operation, resource_type }, name, stake)
+            let groups = &self.connection.groups.load();
+            self.judge(
+                image,
+                &Access { principal, groups, host, operation, resource_type },
+                name,
+                stake,
+            )
         };
         let is_allowed = |operation| {
             let is_unlogged = stake == Stake::Refusal
@@ -148,7 +160,9 @@ impl Context {
     ) -> bool {
         let (config, acls) = (&self.config().acl, &image.security().acls);
         let decision = match name {
-            _ if config.super_users.iter().any(|it| it == access.principal) => None,
+            _ if config.super_users.iter().any(|it| access.principals().any(|own| own == it)) => {
+                None
+            }
             Some(name) => Some(acls.decide(access, name)),
             None => Some(acls.decide_any(access)),
         };

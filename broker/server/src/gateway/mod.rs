@@ -38,7 +38,11 @@ impl Gateway {
 
     pub(crate) fn jobs(&self) -> JobsOf {
         let shared = self.0.clone();
-        Arc::new(move |user, peer| Box::new(Session::new(&shared, "synod-console", user, peer)))
+        Arc::new(move |user, groups, peer| {
+            let session = Session::new(&shared, "synod-console", user, peer);
+            session.context.set_groups(groups.into());
+            Box::new(session)
+        })
     }
 
     pub(crate) fn port(&self, listener: Arc<Listener>, service: Service) -> port::Port {

@@ -56,7 +56,7 @@ pub fn jwt(input: &[u8]) -> bool {
     let (issuer, audience) = (Some("idp".into()), Some("synod".into()));
     let config = OAuthConfig { issuer, audience, ..OAuthConfig::default() };
     let user =
-        |token: &str, keys| Some(Token::parse(token).ok()?.verify(keys, &config, NOW_MS).ok()?.0);
+        |token: &str, keys| Some(Token::parse(token).ok()?.verify(keys, &config, NOW_MS).ok()?.0.0);
     let ((keys, signed), (pair, own_keys)) = (&*SIGNED, &*SIGNER);
 
     let as_token = user(text, keys).inspect(|user| assert_eq!(user, "alice", "forged"));

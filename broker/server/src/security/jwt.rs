@@ -78,7 +78,7 @@ impl Token<'_> {
         keys: &Keys,
         config: &OAuthConfig,
         now_ms: i64,
-    ) -> Result<(String, Duration), &'static str> {
+    ) -> Result<(TokenUser, Duration), &'static str> {
         let ensure = |holds: bool, reason| holds.then_some(()).ok_or(reason);
         let is_signed = keys.named(self.key_id()).any(|key| self.check_signature(key).is_some());
         ensure(is_signed, "the token is not signed by any key in oauth.jwks")?;
@@ -98,11 +98,10 @@ impl Token<'_> {
         )?;
         let is_issuer = config.issuer.as_deref().is_some_and(|it| claims["iss"] == it);
         ensure(is_issuer, "the token's issuer does not match oauth.issuer")?;
-        check_audience(&claims["aud"], config)?;
-        let user = claims[&*config.subject_claim].as_str().filter(|user| !user.is_empty());
+
         // A token that only the skew lets pass is good for a moment, not for no time at all.
         let left = Duration::from_secs_f64(left.clamp(2.0, u32::MAX.into()));
-        Ok((user.ok_or("the token lacks the claim named by oauth.subject_claim")?.into(), left))
+        Ok((token_user(&claims, config)?, left))
     }
 
     fn check_signature(&self, key: &Value) -> Option<()> {
@@ -134,6 +133,22 @@ impl Token<'_> {
     }
 }
 
+/// A user's name and `Group:` principals.
+type TokenUser = (String, Vec<String>);
+
+/// Reads the claims of a token, and verifies only its audience.
+pub fn token_user(claims: &Value, config: &OAuthConfig) -> Result<TokenUser, &'static str> {
+    check_audience(&claims["aud"], config)?;
+    let user = claims[&*config.subject_claim].as_str().filter(|user| !user.is_empty());
+    let user = user.ok_or("the token lacks the claim named by oauth.subject_claim")?;
+    // A name with dots is a URL or a path.
+    let find =
+        |name: &str| claims.get(name).unwrap_or(name.split('.').fold(claims, |it, key| &it[key]));
+    let groups = config.groups_claim.as_deref().map_or(&Value::Null, find);
+    let groups = groups.as_array().map_or(std::slice::from_ref(groups), |it| it).iter();
+    Ok((user.into(), groups.filter_map(|it| Some(format!("Group:{}", it.as_str()?))).collect()))
+}
+
 /// A token that names audiences is never for others, even if tokens without any are allowed.
 fn check_audience(claim: &Value, config: &OAuthConfig) -> Result<(), &'static str> {
     let mut ours = config.audience.iter().flat_map(|all| all.split(',')).map(str::trim);
@@ -156,10 +171,27 @@ mod tests {
     fn verify(token: &str, keys: &Value, now: i64) -> Result<(String, Duration), &'static str> {
         let (issuer, audience) = (Some("idp".into()), Some("other, synod".into()));
         let config = OAuthConfig { issuer, audience, ..OAuthConfig::default() };
-        Token::parse(token)?.verify(&Keys::parse(&keys.to_string()).unwrap(), &config, now * 1000)
+        Token::parse(token)?
+            .verify(&Keys::parse(&keys.to_string()).unwrap(), &config, now * 1000)
+            .map(|it| (it.0.0, it.1))
     }
 
     /// OpenSSL has signed these, one with each algorithm.
+    #[test]
+    fn groups_come_only_from_the_configured_claim() {
+        let claims = json!({"sub": "a", "groups": "g", "realm": {"roles": ["r", 1]}, "x.y": ["u"]});
+        let groups =
+            [None, Some("groups"), Some("realm.roles"), Some("x.y"), Some("realm")].map(|name| {
+                let config = OAuthConfig {
+                    groups_claim: name.map(Into::into),
+                    allow_missing_audience: true,
+                    ..OAuthConfig::default()
+                };
+                token_user(&claims, &config).unwrap().1.concat()
+            });
+        assert_eq!(groups, ["", "Group:g", "Group:r", "Group:u", ""]);
+    }
+
     #[test]
     fn token_is_accepted_only_unmodified_and_within_its_validity_period() {
         let signed: Value = serde_json::from_str(include_str!("tokens.json")).unwrap();

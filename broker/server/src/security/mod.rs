@@ -24,6 +24,7 @@ use rustls::pki_types::CertificateDer;
 use synod_node::config::{ClientAuth, Config, ListenerConfig, PeerTls, TlsConfig};
 
 use self::jwks::Jwks;
+pub use self::jwt::token_user;
 pub(crate) use self::peers::{PeerSecurity, TLS_HANDSHAKE, dialer_in};
 use self::principal_rules::PrincipalRules;
 pub(crate) use self::sasl::{Exchange, Failure, Step, check_password};

@@ -45,6 +45,7 @@ pub(crate) enum Step {
     /// `lifetime`: how long the proof holds, if not for ever.
     Done {
         user: String,
+        groups: Vec<String>,
         lifetime: Option<Duration>,
     },
 }
@@ -59,7 +60,7 @@ impl Exchange {
     ) -> Result<(String, Step), Failure> {
         let token = str::from_utf8(token)
             .map_err(|_| Failure::new("", "the message is not valid UTF-8"))?;
-        let done = |user| Step::Done { user, lifetime: None };
+        let done = |user| Step::Done { user, groups: Vec::new(), lifetime: None };
         match self {
             Exchange::Begun(Mechanism::Plain) => {
                 Ok((String::new(), done(plain(token, security).await?)))
@@ -117,9 +118,9 @@ async fn oauth(message: &str, listener: &Listener) -> Result<(String, Step), Fai
         token.verify(&keys, &listener.config.oauth, unix_time_ms())
     };
     match verified.await {
-        Ok((user, lifetime)) => {
+        Ok(((user, groups), lifetime)) => {
             check_acts_as(acts_as, &user)?;
-            Ok((String::new(), Step::Done { user, lifetime: Some(lifetime) }))
+            Ok((String::new(), Step::Done { user, groups, lifetime: Some(lifetime) }))
         }
         Err(reason) => {
             let refused = Exchange::Refused(Failure::new("", reason));

@@ -78,7 +78,8 @@ pub struct DeleteArgs {
 
 #[derive(Debug, Args)]
 struct Named {
-    /// Principal: alice or User:alice, CN=alice for a certificate, or '*' for all users
+    /// Principal: alice or User:alice, Group:staff, CN=alice for a certificate, or '*' for all
+    /// users
     #[arg(value_parser = parse_principal)]
     principal: Option<String>,
     /// Comma-separated operations: all, read, write, create, delete, alter, describe,
@@ -265,7 +266,7 @@ fn parse_principal(text: &str) -> Result<String, &'static str> {
     match text.split_once(':').unwrap_or(("User", text)) {
         (_, "") => Err("the name is empty"),
         (kind, name) if kind.eq_ignore_ascii_case("user") => Ok(format!("User:{name}")),
-        // Some authorizers of Kafka know groups. Any other colon is part of a name.
+        // Any other colon is part of a name.
         ("Group", _) => Ok(text.to_owned()),
         _ => Ok(format!("User:{text}")),
     }

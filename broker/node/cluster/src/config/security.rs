@@ -61,6 +61,7 @@ pub struct OAuthConfig {
     /// Whether a token without any `aud` claim is accepted.
     pub allow_missing_audience: bool,
     pub subject_claim: Box<str>,
+    pub groups_claim: Option<Box<str>>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -140,6 +141,7 @@ impl Default for OAuthConfig {
             audience: None,
             allow_missing_audience: false,
             subject_claim,
+            groups_claim: None,
         }
     }
 }

@@ -25,6 +25,8 @@ type ByPrincipal = Map<Arc<str>, Set<Acl>>;
 pub struct Access<'a> {
     /// With its type: `User:alice`.
     pub principal: &'a str,
+    /// The groups in the user's token: `Group:billing`.
+    pub groups: &'a [String],
     pub host: IpAddr,
     pub operation: Operation,
     pub resource_type: ResourceType,
@@ -147,9 +149,14 @@ fn prefixes<'a>(names: &'a ByName, mut name: &str) -> impl Iterator<Item = &'a B
 }
 
 impl Access<'_> {
+    /// The user and their groups.
+    pub fn principals(&self) -> impl Iterator<Item = &str> {
+        [self.principal].into_iter().chain(self.groups.iter().map(String::as_str))
+    }
+
     /// Of a resource's rules, those that are about this.
     fn rules<'a>(&self, rules: &'a ByPrincipal) -> impl Iterator<Item = &'a Acl> {
-        let own = [self.principal, EVERYBODY].into_iter().filter_map(|it| rules.get(it));
+        let own = self.principals().chain([EVERYBODY]).filter_map(|it| rules.get(it));
         own.flatten().filter(|acl| {
             let is_host =
                 || acl.host.parse().is_ok_and(|it: IpAddr| it.to_canonical() == self.host);

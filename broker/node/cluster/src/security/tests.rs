@@ -23,7 +23,7 @@ fn image(rules: &[Acl]) -> SecurityImage {
 
 fn alice(operation: Operation) -> Access<'static> {
     let host = "::1".parse().unwrap();
-    Access { principal: "User:alice", host, operation, resource_type: Topic }
+    Access { principal: "User:alice", groups: &[], host, operation, resource_type: Topic }
 }
 
 #[test]
