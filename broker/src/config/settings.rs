@@ -547,6 +547,13 @@ pub(super) static SETTINGS: &[Setting] = &[
     ),
     setting!(console.registry_password_file, "File with the password of registry_url's user."),
     setting!(
+        console.oidc_client_id,
+        "The console's client id at oauth.issuer, for single sign-on."
+    ),
+    setting!(console.oidc_client_secret_file, "File with its secret. Unset: a public client."),
+    setting!(console.oidc_scope, "Scopes that a login requests. Unset: openid profile email."),
+    setting!(console.url, "The console's URL behind a proxy, to which a login returns."),
+    setting!(
         object_store.url,
         "Store for backups and tiered topics, the same on all brokers: file:///DIR, \
          s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://ACCOUNT/CONTAINER/PREFIX."

@@ -92,8 +92,15 @@ impl App {
         let path = head.uri.path();
         // The error pages need the assets, which reveal nothing.
         let is_asset = path.starts_with("/console/assets/");
-        let is_public =
-            is_asset || ["/console", "/console/login", "/console/logout"].contains(&path);
+        let is_public = is_asset
+            || [
+                "/console",
+                "/console/login",
+                "/console/logout",
+                "/console/oidc-login",
+                "/console/oidc-callback",
+            ]
+            .contains(&path);
         if !is_asset {
             guard::check_host(head, &self.settings)?;
             guard::check_origin(head)?;
@@ -102,7 +109,10 @@ impl App {
         if !is_public {
             *client = self.sessions.identify(head, *peer, &self.settings).await?;
             if client.is_none() {
-                let message = "authenticate as a user of the cluster: curl -u USER:PASSWORD";
+                let message = match self.settings.mechanisms.is_empty() {
+                    true => "authenticate with an OAuth token: Authorization: Bearer TOKEN",
+                    false => "authenticate as a user of the cluster: curl -u USER:PASSWORD",
+                };
                 return Err(Problem::new(401, message));
             }
             if !head.method.is_safe() {
@@ -226,6 +236,9 @@ fn report(problem: &Problem, request: &Request) -> Response {
         let response = Response::json(&problem.to_json()).status(problem.status);
         // The challenge would make a browser open its own dialog over a page of the console.
         return match needs_login && !request.wants_events() {
+            true if request.settings().mechanisms.is_empty() => {
+                response.header("www-authenticate", "Bearer")
+            }
             true => response.header("www-authenticate", "Basic realm=\"Synod\", charset=\"UTF-8\""),
             false => response,
         };
@@ -267,7 +280,7 @@ fn until_revoked(
 fn finish(response: Response, request: &Request) -> hyper::Response<Content> {
     let Response { status, mut headers, payload } = response;
     let mut finished = hyper::Response::new(match payload {
-        Payload::Content(Content::Stream(chunks)) if request.credentials().is_some() => {
+        Payload::Content(Content::Stream(chunks)) if request.user().is_some() => {
             let has_events = headers.iter().any(|(_, value)| value == "text/event-stream");
             Content::Stream(until_revoked(chunks, request.clone(), has_events))
         }
@@ -281,7 +294,10 @@ fn finish(response: Response, request: &Request) -> hyper::Response<Content> {
     let own = headers.iter().map(|(name, value)| (*name, value.as_str()));
     for (name, value) in guard::HEADERS.into_iter().chain(own) {
         if let Ok(value) = HeaderValue::from_str(value) {
-            finished.headers_mut().insert(name, value);
+            match name {
+                "set-cookie" => _ = finished.headers_mut().append(name, value),
+                _ => _ = finished.headers_mut().insert(name, value),
+            }
         }
     }
     finished

@@ -12,6 +12,7 @@ mod app;
 mod assets;
 mod attempts;
 mod guard;
+mod oidc;
 mod pages;
 mod records;
 mod request;
@@ -20,7 +21,12 @@ mod routes;
 mod sessions;
 mod settings;
 mod thread;
+mod tokens;
 mod ui;
 
+#[doc(hidden)]
+pub use oidc::Provider;
 pub use settings::{PasswordVersions, Settings};
 pub use thread::{Body, Console};
+#[doc(hidden)]
+pub use tokens::Tokens;

@@ -14,7 +14,7 @@ use synod_client::{ClientConfig, Cluster};
 
 use crate::app::App;
 use crate::response::Problem;
-use crate::sessions::{Client, Credentials, Purpose};
+use crate::sessions::{Client, Purpose, User};
 use crate::settings::Settings;
 use crate::ui::LIVE;
 
@@ -184,8 +184,8 @@ impl Request {
         self.0.client.as_ref().ok_or_else(|| Problem::new(401, "log in first"))
     }
 
-    pub(crate) fn credentials(&self) -> Option<&Credentials> {
-        self.0.client.as_ref()?.credentials.as_ref()
+    pub(crate) fn user(&self) -> Option<&User> {
+        self.0.client.as_ref()?.user.as_ref()
     }
 
     /// The user's settings, for connections that the handler does not share.
@@ -212,7 +212,10 @@ impl Request {
     pub(crate) fn shown(&self, command: &CommandLine) -> String {
         let host = self.header("host").and_then(|it| it.parse::<Authority>().ok());
         let host = host.as_ref().map_or("", Authority::host).replace("localhost", "127.0.0.1");
-        let (config, advertised) = (self.client_config(), &self.settings().advertised);
+        let config = self.client_config();
+        let login = config.sasl.as_ref().map(|it| it.user_and_password());
+        let tokens = self.settings().tokens.as_ref().filter(|_| login == Some(None));
+        let advertised = tokens.map_or(&self.settings().advertised, |it| &it.advertised);
         let is_near =
             |it: &&String| it.replace("localhost", "127.0.0.1").starts_with(&format!("{host}:"));
         let address = advertised.iter().find(is_near).or(advertised.first()).cloned();
@@ -222,7 +225,7 @@ impl Request {
         if config.tls.is_some() {
             command = command.flag("tls");
         }
-        match config.sasl.as_ref().map(|it| it.user_and_password()) {
+        match login {
             Some(Some((user, _))) => command.option("user", user),
             Some(None) => command.option("token-file", "TOKEN_FILE"),
             None => command,

@@ -30,6 +30,8 @@ const ROUTES: &[Route] = &[
     route!("GET", "/console/login", pages::login::form),
     route!("POST", "/console/login", pages::login::log_in),
     route!("POST", "/console/logout", pages::login::log_out),
+    route!("GET", "/console/oidc-login", pages::login::go_to_provider),
+    route!("GET", "/console/oidc-callback", pages::login::return_from_provider),
     route!("GET", "/console/", pages::overview::show),
     route!("GET", "/console/attention", pages::overview::attention::show),
     // Topics and records

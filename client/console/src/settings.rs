@@ -7,7 +7,9 @@ use synod_client::ClientConfig;
 use synod_client::security::Mechanism;
 use synod_client::wire::jobs::JobsOf;
 
+use crate::oidc::Provider;
 use crate::response::Problem;
+use crate::tokens::Tokens;
 
 /// How the console reaches the cluster, and who may use it.
 #[derive(Clone, Debug)]
@@ -15,7 +17,7 @@ use crate::response::Problem;
 pub struct Settings {
     /// The settings of the console's Kafka clients, without credentials.
     pub client: ClientConfig,
-    /// The SASL mechanisms that a user's password is tried with. If empty, there is no login.
+    /// The SASL mechanisms that a user's password is tried with.
     pub mechanisms: Vec<Mechanism>,
     /// Whether to reject every request that changes something.
     pub read_only: bool,
@@ -27,6 +29,8 @@ pub struct Settings {
     pub password_versions: PasswordVersions,
     /// This broker's addresses for the commands that pages show. `:PORT` has the page's host.
     pub advertised: Vec<String>,
+    #[doc(hidden)]
+    pub tokens: Option<Tokens>,
     pub(crate) is_cut_off: Hook<Arc<dyn Fn() -> bool + Send + Sync>>,
     /// The broker's own way to its queues. On a Kafka connection, a long poll would block others.
     pub(crate) jobs: Option<Hook<JobsOf>>,
@@ -76,6 +80,7 @@ impl Settings {
             advertised: Vec::new(),
             is_cut_off: Hook(Arc::new(|| false)),
             jobs: None,
+            tokens: None,
         }
     }
 
@@ -92,7 +97,11 @@ impl Settings {
     }
 
     pub(crate) fn needs_login(&self) -> bool {
-        !self.mechanisms.is_empty()
+        !self.mechanisms.is_empty() || self.tokens.is_some()
+    }
+
+    pub(crate) fn provider(&self) -> Option<&Provider> {
+        self.tokens.as_ref()?.provider.as_deref()
     }
 
     pub(crate) fn check_writable(&self) -> Result<(), Problem> {

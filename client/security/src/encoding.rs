@@ -1,6 +1,9 @@
 //! Decoding of text files that may start with a byte-order mark.
 
+use std::fs::File;
 use std::io;
+use std::io::Read;
+use std::path::Path;
 
 /// How text is encoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,4 +59,27 @@ pub fn utf8_of_utf16(bytes: &[u8], encoding: Encoding) -> io::Result<String> {
 
 fn invalid(reason: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
+}
+
+/// The one line of a file. Spaces are part of it, line ends and other blank lines are not.
+pub fn secret(file: &[u8]) -> Result<String, String> {
+    let text = text_of_file(file).map_err(|error| error.to_string())?;
+    let mut lines: Vec<_> = text.split(['\r', '\n']).filter(|it| !it.is_empty()).collect();
+    if lines.len() > 1 {
+        lines.retain(|it| !it.trim().is_empty());
+    }
+    match lines[..] {
+        [] => Err("it is empty".into()),
+        [line] if !line.contains('\0') => Ok(line.to_owned()),
+        _ => Err("expected a single line of text".into()),
+    }
+}
+
+/// The [`secret`] in a file. An error names the file.
+pub fn read_secret(path: &Path) -> Result<String, String> {
+    let mut bytes = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(1 << 20).read_to_end(&mut bytes));
+    read.map_err(|it| it.to_string())
+        .and_then(|_| secret(&bytes))
+        .map_err(|it| format!("{}: {it}", path.display()))
 }

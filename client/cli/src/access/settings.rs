@@ -10,6 +10,7 @@ use std::str::FromStr;
 use clap::Args;
 use serde::{Deserialize, Serialize, Serializer};
 use synod_client_core::security::{Mechanism, Sasl, ScramMechanism, Tls, pem};
+pub(crate) use synod_security::encoding::secret;
 use synod_security::encoding::text_of_file;
 
 use super::oauth::TokenEndpoint;
@@ -245,20 +246,6 @@ impl Source {
         let bytes = self.read()?;
         check(&bytes).map_err(|reason| format!("{self}: {reason}"))?;
         Ok(bytes)
-    }
-}
-
-/// The one line of a file. Spaces are part of it, line ends and other blank lines are not.
-pub(crate) fn secret(file: &[u8]) -> Result<String, String> {
-    let text = text_of_file(file).map_err(|error| error.to_string())?;
-    let mut lines: Vec<_> = text.split(['\r', '\n']).filter(|it| !it.is_empty()).collect();
-    if lines.len() > 1 {
-        lines.retain(|it| !it.trim().is_empty());
-    }
-    match lines[..] {
-        [] => Err("it is empty".into()),
-        [line] if !line.contains('\0') => Ok(line.to_owned()),
-        _ => Err("expected a single line of text".into()),
     }
 }
 

@@ -149,7 +149,8 @@ impl Fields {
         let gateway = gateway.ok_or_else(|| Problem::new(501, "only a broker serves jobs"))?;
         let group = request.params().required("queue")?.to_owned();
         let queue = Queue { topic: self.text("topic").unwrap_or_else(|| group.clone()), group };
-        Ok(((gateway.0)(request.credentials().map(|it| &*it.user), request.0.peer), queue))
+        let (user, groups) = request.user().map(|it| (&*it.name, &*it.groups)).unzip();
+        Ok(((gateway.0)(user, groups.unwrap_or_default(), request.0.peer), queue))
     }
 }
 

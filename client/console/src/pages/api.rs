@@ -27,7 +27,11 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
         }
     }
     let table = Table::new(&request, &["Method", "Path below /api/v1", "Purpose", "Command"]);
-    let curl = if request.credentials().is_some() { "curl -u USER" } else { "curl" };
+    let curl = match request.client_config().sasl.map(|it| it.user_and_password().is_some()) {
+        Some(true) => "curl -u USER",
+        Some(false) => "curl --oauth2-bearer $TOKEN",
+        None => "curl",
+    };
     let body = html! {
         (ui::card("Examples", html! {
             p .muted { "Set SYNOD to the part of this page's address before /console." }

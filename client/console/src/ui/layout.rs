@@ -169,9 +169,9 @@ fn account(request: &Request, root: &str) -> Markup {
     html! {
         footer {
             @if request.settings().read_only { (badge(Tone::Warning, "Read-only")) }
-            @if let Some(credentials) = request.credentials() {
+            @if let Some(user) = request.user() {
                 form .account method="post" action={ (root) "logout" } {
-                    strong { (text(&credentials.user)) }
+                    strong { (text(&user.name)) }
                     button { "Log out" }
                 }
             }

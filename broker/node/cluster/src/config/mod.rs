@@ -428,6 +428,11 @@ impl Config {
         if listener.as_ref().is_some_and(|it| !names.contains(&it.to_ascii_uppercase())) {
             return Some(("console.listener", format!("one of {}", names.join(", "))));
         }
+        if self.console.oidc_client_id.is_some()
+            && !self.listeners.iter().any(ListenerConfig::has_oauth)
+        {
+            return Some(("console.oidc_client_id", "a listener with OAUTHBEARER for it".into()));
+        }
         let has_user = registry_url.as_ref().is_some_and(|url| url.contains('@'));
         if registry_password_file.is_some() && !has_user {
             let expected = "a URL such as https://USER@HOST, for console.registry_password_file";
@@ -435,8 +440,8 @@ impl Config {
         }
         let is_url = |url: &str| url.starts_with("http://") || url.starts_with("https://");
         let expected = "a URL that begins with http:// or https://";
-        (!registry_url.as_deref().is_none_or(is_url))
-            .then(|| ("console.registry_url", expected.into()))
+        let urls = [("console.registry_url", registry_url), ("console.url", &self.console.url)];
+        urls.iter().find(|it| !it.1.as_deref().is_none_or(is_url)).map(|it| (it.0, expected.into()))
     }
 
     /// A broker that is not in the list must not look like one that is.

@@ -104,6 +104,10 @@ pub struct ConsoleConfig {
     pub ca_file: Option<PathBuf>,
     pub registry_url: Option<Box<str>>,
     pub registry_password_file: Option<PathBuf>,
+    pub oidc_client_id: Option<Box<str>>,
+    pub oidc_client_secret_file: Option<PathBuf>,
+    pub oidc_scope: Option<Box<str>>,
+    pub url: Option<Box<str>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

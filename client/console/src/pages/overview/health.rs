@@ -16,6 +16,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::pages::view::report_of;
 use crate::request::Request;
+use crate::sessions::User;
 use crate::ui::{self, Tone, format};
 
 /// How long a page waits for the first result.
@@ -33,7 +34,7 @@ const IDLE: Duration = Duration::from_secs(5);
 
 /// The running checks, by user: the result names only topics that the user may see.
 #[derive(Default)]
-pub(super) struct Checks(RefCell<HashMap<Option<String>, Weak<Check>>>);
+pub(super) struct Checks(RefCell<HashMap<Option<User>, Weak<Check>>>);
 
 pub(super) struct Check {
     banner: watch::Sender<Option<Markup>>,
@@ -44,7 +45,7 @@ impl Checks {
     pub(super) fn follow(&self, request: &Request) -> Rc<Check> {
         let mut checks = self.0.borrow_mut();
         checks.retain(|_, check| check.strong_count() > 0);
-        let known = checks.entry(request.credentials().map(|it| it.user.clone())).or_default();
+        let known = checks.entry(request.user().cloned()).or_default();
         known.upgrade().unwrap_or_else(|| {
             let check = Check { banner: watch::Sender::new(None), shown: Instant::now().into() };
             let check = Rc::new(check);

@@ -1,5 +1,7 @@
 //! Connects the web console and the SQS API to a broker, and decides who may use them.
 
+mod tokens;
+
 use std::hash::{DefaultHasher, Hasher};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
@@ -69,13 +71,18 @@ fn settings(config: &Config, addresses: &[SocketAddr]) -> Result<Settings, Strin
     let prefers_plain = listener.protocol.has_tls()
         || config.kv_listener().is_some_and(|it| it.protocol == Protocol::SaslPlaintext);
     settings.mechanisms.sort_by_key(|it| (*it == Mechanism::Plain) != prefers_plain);
-    let similar = (0..listeners.len()).filter(|it| listeners[*it].protocol == listener.protocol);
-    let address = |it: usize| match (&listeners[it].advertise, addresses[it]) {
-        (Some(name), _) => name.to_string(),
-        (None, bound) if bound.ip().is_unspecified() => format!(":{}", bound.port()),
-        (None, bound) => bound.to_string(),
-    };
-    settings.advertised = [index].into_iter().chain(similar).map(address).collect();
+    settings.advertised = advertised(&listeners, addresses, index);
+    if listener.protocol.has_sasl()
+        && let Some(it) = listeners.iter().position(|it| is_usable(config, it) && it.has_oauth())
+    {
+        let client = client(config, &listeners[it], addresses[it])?;
+        settings.tokens = Some(tokens::settings(
+            config,
+            &listeners[it].oauth,
+            client,
+            advertised(&listeners, addresses, it),
+        )?);
+    }
     settings.read_only = own.read_only;
     if let Some(url) = &own.registry_url {
         let url = Registry::url_with_password(url, own.registry_password_file.as_deref())
@@ -86,8 +93,27 @@ fn settings(config: &Config, addresses: &[SocketAddr]) -> Result<Settings, Strin
     let advertised = listeners.iter().map(|it| &it.advertise).chain([&config.peer_advertise]);
     let known = advertised.flatten().chain([&config.http_listen]).map(|it| it.host());
     let configured = own.hosts.iter().flat_map(|hosts| hosts.split(',')).map(str::trim);
-    settings.hosts = known.chain(configured).map(Into::into).collect();
+    let of_url = own.url.as_ref().and_then(|it| it.split(['/', ':']).nth(3));
+    settings.hosts = known.chain(configured).chain(of_url).map(Into::into).collect();
     Ok(settings)
+}
+
+/// The addresses of a listener, and of the others with its protocol.
+fn advertised(listeners: &[ListenerConfig], addresses: &[SocketAddr], index: usize) -> Vec<String> {
+    let similar =
+        (0..listeners.len()).filter(|it| listeners[*it].protocol == listeners[index].protocol);
+    let address = |it: usize| match (&listeners[it].advertise, addresses[it]) {
+        (Some(name), _) => name.to_string(),
+        (None, bound) if bound.ip().is_unspecified() => format!(":{}", bound.port()),
+        (None, bound) => bound.to_string(),
+    };
+    [index].into_iter().chain(similar).map(address).collect()
+}
+
+fn is_usable(config: &Config, it: &ListenerConfig) -> bool {
+    let needs_certificate = it.protocol.has_tls() && it.tls.client_auth == ClientAuth::Required;
+    config.console.listener.as_ref().is_none_or(|name| name.eq_ignore_ascii_case(&it.name))
+        && !needs_certificate
 }
 
 /// The listener that the console connects to. Users log in if, and only if, it has SASL.
@@ -96,13 +122,10 @@ fn choose_listener(config: &Config, listeners: &[ListenerConfig]) -> Result<usiz
     if !own.enabled {
         return Err("console.enabled is false".into());
     }
-    let is_usable = |it: &ListenerConfig| {
-        let needs_certificate = it.protocol.has_tls() && it.tls.client_auth == ClientAuth::Required;
-        own.listener.as_ref().is_none_or(|name| name.eq_ignore_ascii_case(&it.name))
-            && !needs_certificate
-    };
+    let is_usable = |it| is_usable(config, it);
     let login =
         listeners.iter().position(|it| is_usable(it) && !password_mechanisms(it).is_empty());
+    let login = login.or(listeners.iter().position(|it| is_usable(it) && it.has_oauth()));
     let open = listeners.iter().position(|it| is_usable(it) && !it.protocol.has_sasl());
     match (login, open) {
         (_, Some(open)) if own.allow_anonymous => Ok(open),
@@ -114,9 +137,11 @@ fn choose_listener(config: &Config, listeners: &[ListenerConfig]) -> Result<usiz
                  console.allow_anonymous = true to give all clients of the HTTP port access to data"
             )),
         },
-        (None, None) => Err("no listener takes clients with a password, or without credentials; \
-                             add a listener with SCRAM or PLAIN, and check console.listener"
-            .into()),
+        (None, None) => {
+            Err("no listener takes clients with a password, a token or no credentials; \
+                             add a listener with SASL, and check console.listener"
+                .into())
+        }
     }
 }
 
@@ -162,13 +187,8 @@ fn client(
     if !listener.protocol.has_tls() {
         return Ok(client);
     }
-    let tls = match config.console.ca_file.as_ref().or(listener.tls.authority.as_ref()) {
-        Some(path) => {
-            let pem = std::fs::read(path);
-            Tls::with_ca(&pem.map_err(|error| format!("cannot read {}: {error}", path.display()))?)
-        }
-        None => Tls::with_system_cas(),
-    };
+    let path = config.console.ca_file.as_deref().or(listener.tls.authority.as_deref());
+    let tls = tokens::trusting(path, listener.tls.truststore_password.as_deref());
     Ok(client.tls(tls.map_err(|error| format!("{error}; set console.ca_file"))?))
 }
 
@@ -187,18 +207,22 @@ mod tests {
         let listener = |it: &Protocol| config.as_listener(&format!("{it:?}"), *it);
         let listeners: Vec<_> = protocols.iter().map(listener).collect();
         let index = choose_listener(&config, &listeners)?;
-        Ok(!password_mechanisms(&listeners[index]).is_empty())
+        Ok(listeners[index].protocol.has_sasl())
     }
 
     #[test]
     fn anonymous_access_needs_loopback_and_no_authentication_anywhere() {
         assert_eq!(access(&[Plaintext], |_| {}), Ok(false));
         assert_eq!(access(&[Plaintext, SaslPlaintext], |_| {}), Ok(true));
-        let cases: [(&[Protocol], Change); 6] = [
+        assert_eq!(
+            access(&[Plaintext, SaslPlaintext], |it| it.sasl.mechanisms =
+                vec![Mechanism::OAuthBearer]),
+            Ok(true)
+        );
+        let cases: [(&[Protocol], Change); 5] = [
             (&[Plaintext], |it| it.http_listen = "0.0.0.0:1".parse().unwrap()),
             (&[Plaintext], |it| it.http.token_file = Some("tokens".into())),
             (&[Plaintext, Ssl], |it| it.tls.client_auth = ClientAuth::Required),
-            (&[Plaintext, SaslPlaintext], |it| it.sasl.mechanisms = vec![Mechanism::OAuthBearer]),
             (&[Plaintext, SaslPlaintext], |it| it.console.listener = Some("plaintext".into())),
             (&[Plaintext], |it| {
                 it.kv_listen = Some("127.0.0.1:1".parse().unwrap());
