@@ -15,7 +15,7 @@ use super::error::{nearest, quoted};
 use super::kafka::{self, Entry, Outcome, Status, UNRESOLVED, environment};
 use super::listeners::{self, LISTS, Listeners};
 use super::secrets::redacted;
-use super::settings::{GROUP_DEFAULTS, SETTINGS, TOPIC_DEFAULTS};
+use super::settings::{self, GROUP_DEFAULTS, TOPIC_DEFAULTS};
 use super::{ByteSize, Config, ConfigError, HostPort, Problem, aliases, settings};
 
 /// Where a setting's value was written.
@@ -399,7 +399,7 @@ impl Merge {
 /// Every key that may be written.
 fn known_keys() -> Vec<String> {
     let others = aliases::other_keys().map(|names| names.0).chain(LISTS.iter().map(|list| list.0));
-    let plain = SETTINGS.iter().map(|setting| setting.key).chain(others).map(str::to_owned);
+    let plain = settings::all().map(|setting| setting.key).chain(others).map(str::to_owned);
     let of_topics = TOPIC_KEYS.iter().map(|row| format!("{TOPIC_DEFAULTS}{}", row.name));
     let of_groups = group_broker_keys().map(|row| format!("{GROUP_DEFAULTS}{}", row.name));
     plain.chain(of_topics).chain(of_groups).collect()

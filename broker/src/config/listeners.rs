@@ -205,7 +205,7 @@ fn listener(all: &Config, name: &str, values: &Values) -> Result<Option<Listener
 
 /// What can be said of one listener.
 pub(super) fn keys() -> impl Iterator<Item = &'static str> {
-    let all = settings::SETTINGS.iter().map(|setting| setting.key);
+    let all = settings::all().map(|setting| setting.key);
     let shared = all.filter(|key| ["tls.", "sasl.", "oauth."].iter().any(|it| key.starts_with(it)));
     [ADDRESS, ADVERTISE, PROTOCOL].into_iter().chain(shared)
 }

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::aliases::{ALIASES, KAFKA_KEYS};
 use super::secrets::redacted;
-use super::settings::{GROUP_DEFAULTS, SETTINGS, Setting, TOPIC_DEFAULTS};
+use super::settings::{self, GROUP_DEFAULTS, Setting, TOPIC_DEFAULTS};
 use super::{ByteSize, Config, ListenerConfig, Loaded, Source, listeners};
 
 /// Settings whose default changes with `join`, `listeners` or `kafka_environment`.
@@ -51,7 +51,7 @@ pub fn describe_settings() -> Vec<Description> {
             default,
         }
     };
-    SETTINGS.iter().map(describe).collect()
+    settings::all().map(describe).collect()
 }
 
 /// A configuration file with every setting at its default, each explained by a comment.
@@ -141,8 +141,7 @@ fn rows(loaded @ Loaded { config, sources, .. }: &Loaded) -> impl Iterator<Item 
         "advertise" => config.listeners.iter().any(|it| it.name == ListenerConfig::PLAINTEXT),
         _ => true,
     };
-    let plain = SETTINGS
-        .iter()
+    let plain = settings::all()
         .map(move |it| (it.key.to_owned(), (it.show)(config).filter(|_| is_in_force(it.key))));
     let sections =
         [(TOPIC_DEFAULTS, &config.topic_defaults), (GROUP_DEFAULTS, &config.group_defaults)];

@@ -368,7 +368,7 @@ fn hostile_values_are_escaped_and_cut() {
 fn the_default_file_loads_to_the_defaults_and_names_every_setting() {
     let text = show_default();
     assert_eq!(loaded(&file(&text)).config, Config::default());
-    for setting in settings::SETTINGS {
+    for setting in settings::all() {
         assert!(text.contains(&setting.env_name()), "{} is missing", setting.key);
     }
 }
