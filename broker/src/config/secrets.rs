@@ -4,8 +4,8 @@ const REDACTED: &str = "[redacted]";
 
 /// The value of a setting without its secrets. It may be invalid, so it is not parsed strictly.
 pub(super) fn redacted(key: &str, value: &str) -> String {
-    // A private key that was given in place of its path.
-    if value.contains("-----BEGIN") {
+    // A private key that was given in place of its path, or a password.
+    if value.contains("-----BEGIN") || key.ends_with("password") && !value.starts_with("file:") {
         return REDACTED.into();
     }
     let is_url = key.ends_with("url") || key.ends_with("jwks") && value.contains("://");

@@ -4,6 +4,8 @@
 mod chain;
 mod ecdsa;
 pub mod encoding;
+#[cfg(feature = "keystores")]
+pub mod keystore;
 pub mod pem;
 pub mod scram;
 pub mod subject;

@@ -13,7 +13,7 @@ use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, ConfigBuilder, ServerConfig, WantsVerifier};
 use synod_node::config::{ClientAuth, TlsConfig};
-use synod_security::{certified_key, pem, provider};
+use synod_security::{certified_key, keystore, pem, provider};
 use webpki::KeyUsage;
 
 use super::certificate;
@@ -40,12 +40,23 @@ pub(super) fn watch<T: Send + Sync + 'static>(
     let key = config.key.as_deref().unwrap_or(chain);
     let authority = config.authority.as_deref().filter(|_| client_auth != ClientAuth::None);
     let paths: Vec<&Path> = [chain, key].into_iter().chain(authority).collect();
-    let mut is_first = true;
+    let (mut is_first, config) = (true, config.clone());
     watcher.watch(&paths, move |files| {
-        let chain = files[0].parse(pem::certificates)?;
-        let own = files[1].parse(|bytes| certified_key(chain, pem::private_key(bytes)?))?;
+        let password = |setting: &Option<Box<str>>| keystore::password(setting.as_deref());
+        let open = |file: &[u8]| {
+            keystore::identity(
+                file,
+                &password(&config.keystore_password)?,
+                &password(&config.key_password)?,
+            )
+        };
+        let trusted =
+            |file: &[u8]| keystore::authorities(file, &password(&config.truststore_password)?);
+        let chain = files[0].parse(|bytes| pem::certificates(&open(bytes)?))?;
+        let own = files[1].parse(|bytes| certified_key(chain, pem::private_key(&open(bytes)?)?))?;
         let read = files[0].parse(|_| certificate::read(&own.cert[0]))?;
-        let trust = files.get(2).map(|file| file.parse(|it| Trust::parse(it, client_auth)));
+        let trust =
+            files.get(2).map(|file| file.parse(|it| Trust::parse(&trusted(it)?, client_auth)));
         let trust = Arc::new(trust.transpose()?.unwrap_or_else(|| Trust::empty(client_auth)));
         let identity = Identity { own: Arc::new(own), trust, is_first: mem::take(&mut is_first) };
         identity.reject_renewal(files[0].parse(|_| read.check_date(unix_time_ms() / 1000)))?;

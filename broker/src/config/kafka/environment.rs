@@ -45,6 +45,9 @@ fn entries(variables: &[(String, String)]) -> Vec<Entry> {
         let (key, value) = match &*key {
             "ssl.keystore.filename" => ("ssl.keystore.location".into(), secret()),
             "ssl.truststore.filename" => ("ssl.truststore.location".into(), secret()),
+            "ssl.keystore.credentials" | "ssl.key.credentials" | "ssl.truststore.credentials" => {
+                (key.replace("credentials", "password"), format!("file:{}", secret()))
+            }
             "tls.client.auth" => ("ssl.client.auth".into(), value.clone()),
             _ => (key, value.clone()),
         };
@@ -53,9 +56,27 @@ fn entries(variables: &[(String, String)]) -> Vec<Entry> {
     sorted.into_iter().filter_map(entry).collect()
 }
 
+/// Bitnami's image has its stores at fixed paths, with one password.
+fn bitnami_stores(entries: &[Entry]) -> Vec<Entry> {
+    let is_pem =
+        entries.iter().any(|it| it.key == "tls.type" && it.value.eq_ignore_ascii_case("PEM"));
+    let password = entries.iter().find(|it| it.key == "certificate.password" && !is_pem);
+    let Some(Entry { value, at, .. }) = password else { return Vec::new() };
+    let of_store = |store| {
+        let path = format!("/opt/bitnami/kafka/config/certs/kafka.{store}.jks");
+        [("location", path), ("password", value.clone())].map(|(key, value)| Entry {
+            key: format!("ssl.{store}.{key}"),
+            value,
+            at: at.clone(),
+        })
+    };
+    ["keystore", "truststore"].into_iter().flat_map(of_store).collect()
+}
+
 /// Translates the variables as Kafka's image reads them.
 pub(in crate::config) fn translate(variables: &[(String, String)]) -> Vec<Outcome> {
     let mut entries = entries(variables);
+    entries.splice(..0, bitnami_stores(&entries));
     let find = |key: &str| entries.iter().rfind(|it| it.key == key && !it.value.trim().is_empty());
     // The image listens on the advertised ports unless it is given others.
     if let (None, Some(advertised)) = (find("listeners"), find("advertised.listeners")) {

@@ -43,7 +43,13 @@ impl Import {
         if entries.is_empty() {
             return Err(format!("{path}: the file has no settings"));
         }
-        let outcomes = super::translate(&entries);
+        let mut outcomes = super::translate(&entries);
+        for outcome in &mut outcomes {
+            if let Some((key, _)) = outcome.settings.iter().find(|it| it.0.ends_with("password")) {
+                let note = format!("passwords are not copied: set {key} to it, or to file:PATH");
+                outcome.skip(Status::Unresolved, note);
+            }
+        }
         Ok(Import { problems: layers::check(&outcomes), outcomes })
     }
 

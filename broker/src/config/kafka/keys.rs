@@ -3,7 +3,7 @@
 use synod_node::kafka_config::config_key::ConfigKey;
 
 use super::Status::{Ignored, NotNeeded, Overridden, Translated, Unresolved};
-use super::table::{self, CONVERT_STORE, Rule};
+use super::table::{self, Rule};
 use super::{Entry, Outcome, Status};
 use crate::config::aliases::KAFKA_KEYS;
 use crate::config::settings::{GROUP_DEFAULTS, TOPIC_DEFAULTS};
@@ -83,8 +83,12 @@ fn translation(entry: &Entry, all: &[Entry]) -> Translation {
             let value = row.parse(value).map_err(|why| (Unresolved, format!("invalid: {why}")))?;
             (format!("{GROUP_DEFAULTS}{key}"), value)
         }
-        Rule::Store(own) if value.is_empty() || is_pem(entry, all) => checked(own, value, "")?,
-        Rule::Store(_) => return Err((Unresolved, CONVERT_STORE.into())),
+        Rule::Password(own, store)
+            if all.iter().any(|it| it.key.ends_with(store) && !is_pem(it, all)) =>
+        {
+            (own.into(), value.into())
+        }
+        Rule::Password(..) => return Err((NotNeeded, "there is no JKS or PKCS#12 store".into())),
         Rule::Guard(is_honoured, why) if !is_honoured(value) => {
             return Err((Unresolved, why.into()));
         }

@@ -3,7 +3,7 @@
 //! The defaults of topic settings and the keys of listener security have no rows of their own:
 //! [`rule`] takes them from the tables that the broker already has for them.
 
-use Rule::{Guard, Ignored, IgnoredUnless, Limit, Node, NotNeeded, Same, Store, Time};
+use Rule::{Guard, Ignored, IgnoredUnless, Limit, Node, NotNeeded, Password, Same, Time};
 use synod_node::kafka_config::config_key::{ConfigKey, Effect};
 use synod_node::kafka_config::group_config_table::group_broker_keys;
 use synod_node::kafka_config::topic_config_table::TOPIC_KEYS;
@@ -27,8 +27,8 @@ pub(super) enum Rule {
     Topic(&'static ConfigKey, i64),
     /// The setting of the same name under `[group_defaults]` takes the value.
     Group(&'static ConfigKey),
-    /// This setting takes the file, if that is in PEM format.
-    Store(&'static str),
+    /// This setting takes the password, unless the store with this key is in PEM format.
+    Password(&'static str, &'static str),
     /// It is translated together with the node's other keys, as described.
     Node(&'static str),
     NotNeeded(&'static str),
@@ -38,9 +38,6 @@ pub(super) enum Rule {
     /// Synod honours the values that pass the test, and must not run with any other.
     Guard(fn(&str) -> bool, &'static str),
 }
-
-pub(super) const CONVERT_STORE: &str = "Synod reads only PEM files: convert a JKS or PKCS#12 store \
-    (keytool -importkeystore, openssl pkcs12 -nodes), and set tls.certificate and tls.ca_file";
 
 /// Keys, separated by spaces, and their rule. A key that ends in `*` is a prefix. The first row
 /// that has a key applies, and of two keys for one setting the first wins.
@@ -75,8 +72,11 @@ static ROWS: &[(&str, Rule)] = &[
     ("transaction.state.log.replication.factor", Same("transactions.state_replication_factor")),
     ("transaction.max.timeout.ms", Time("transactions.max_timeout", "ms")),
     ("transactional.id.expiration.ms", Time("transactions.id_expiration", "ms")),
-    ("ssl.keystore.location", Store("tls.certificate")),
-    ("ssl.truststore.location", Store("tls.ca_file")),
+    ("ssl.keystore.location", Same("tls.certificate")),
+    ("ssl.truststore.location", Same("tls.ca_file")),
+    ("ssl.keystore.password", Password("tls.keystore_password", "ssl.keystore.location")),
+    ("ssl.key.password", Password("tls.key_password", "ssl.keystore.location")),
+    ("ssl.truststore.password", Password("tls.truststore_password", "ssl.truststore.location")),
     (
         "listeners advertised.listeners listener.security.protocol.map",
         Node("Synod has the same keys, for the listeners of clients"),
@@ -309,10 +309,9 @@ static ROWS: &[(&str, Rule)] = &[
         NotNeeded("Synod serves Prometheus metrics on http_listen"),
     ),
     (
-        "ssl.keystore.type ssl.truststore.type ssl.keystore.password ssl.truststore.password \
-         ssl.key.password ssl.keystore.credentials ssl.truststore.credentials ssl.key.credentials \
-         tls.type certificate.password",
-        NotNeeded("Synod reads unencrypted PEM files"),
+        "ssl.keystore.type ssl.truststore.type ssl.keystore.credentials \
+         ssl.truststore.credentials ssl.key.credentials tls.type certificate.password",
+        NotNeeded("Synod detects a store's format, and reads the images' password variables"),
     ),
     (
         "ssl.protocol ssl.provider ssl.keymanager.algorithm ssl.trustmanager.algorithm \
@@ -419,7 +418,7 @@ pub fn describe_kafka_keys() -> Vec<(Vec<&'static str>, Option<String>, String)>
             Same(own) | Time(own, _) | Limit(own, _) => (Some(own.to_owned()), String::new()),
             Rule::Topic(topic, _) => (Some(format!("{TOPIC_DEFAULTS}{}", topic.name)), "".into()),
             Rule::Group(row) => (Some(format!("{GROUP_DEFAULTS}{}", row.name)), "".into()),
-            Store(own) => (Some(own.to_owned()), "Unresolved unless the file is PEM".into()),
+            Password(own, _) => (Some(own.to_owned()), "`config import` does not copy it".into()),
             Node(text) => (None, format!("Translated: {text}")),
             NotNeeded(text) => (None, format!("Not needed: {text}")),
             Ignored(text) | IgnoredUnless("", text) => (None, format!("Ignored: {text}")),

@@ -127,7 +127,6 @@ fn what_would_open_the_broker_or_delete_records_earlier_keeps_it_from_starting()
         "authorizer.class.name=com.acme.Ranger",
         "sasl.enabled.mechanisms=PLAIN,GSSAPI",
         "sasl.enabled.mechanisms=AWS_MSK_IAM",
-        "ssl.keystore.location=/etc/broker.jks",
         "ssl.truststore.location=/etc/trust.p12",
         "ssl.keystore.key=s3cr3t",
         "ssl.enabled.protocols=TLSv1.3",

@@ -7,7 +7,7 @@ use super::{DAY, Setting, Value, dotted, expected_of, read_within};
 pub(super) static SETTINGS: &[Setting] = &[
     setting!(
         tls.certificate,
-        "PEM file with this broker's certificate and its chain. It is reloaded when it changes."
+        "PEM, JKS or PKCS#12 file with this broker's certificate. It is reloaded when it changes."
     ),
     setting!(
         tls.key,
@@ -17,9 +17,12 @@ pub(super) static SETTINGS: &[Setting] = &[
         key: "tls.ca_file",
         ..setting!(
             tls.authority,
-            "PEM file with the CA certificates that verify clients and brokers."
+            "PEM, JKS or PKCS#12 file with the CAs that verify clients and brokers."
         )
     },
+    setting!(tls.keystore_password, "Password of a store in tls.certificate, or file:PATH."),
+    setting!(tls.key_password, "Password of the key in a JKS store, if it differs, or file:PATH."),
+    setting!(tls.truststore_password, "Password of a store in tls.ca_file, or file:PATH."),
     setting!(
         tls.client_auth,
         "Whether clients of an SSL listener must present a certificate (mTLS)."

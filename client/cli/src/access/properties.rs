@@ -62,6 +62,16 @@ impl Properties {
             &["ssl.keystore.location", "ssl.certificate.location"],
         );
         settings.tls_key = source(&["ssl.keystore.key", "ssl.key.pem"], &["ssl.key.location"]);
+        let key_password = self.first(&["ssl.key.password"]).unwrap_or_default();
+        for (source, key, key_password) in [
+            (&mut settings.tls_authority, "ssl.truststore.password", None),
+            (&mut settings.tls_certificate, "ssl.keystore.password", Some(key_password)),
+        ] {
+            if let (Some(Source::File(path)), Some(password)) = (source.clone(), self.first(&[key]))
+            {
+                *source = Some(Source::Store { path, password, key_password });
+            }
+        }
         let check = self.0.get("ssl.endpoint.identification.algorithm");
         settings.any_host_name = check.is_some_and(|check| check.is_empty() || check == "none");
     }

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use synod_client_core::security::{Mechanism, Sasl, ScramMechanism, Tls, pem};
 pub(crate) use synod_security::encoding::secret;
 use synod_security::encoding::text_of_file;
+use synod_security::keystore;
 
 use super::oauth::TokenEndpoint;
 use crate::terminal::prompt;
@@ -130,7 +131,7 @@ impl Settings {
         for source in
             [tls_authority, tls_certificate, tls_key, password_file].into_iter().chain(endpoint_ca)
         {
-            if let Some(Source::File(path)) = source {
+            if let Some(Source::File(path) | Source::Store { path, .. }) = source {
                 *path = directory.join(&path);
             }
         }
@@ -220,13 +221,19 @@ pub(super) fn variable<T: From<String>>(name: &str) -> Result<Option<T>, String>
 pub(crate) enum Source {
     File(PathBuf),
     Text(String),
+    /// A file that may be JKS or PKCS#12. A truststore has no password for keys.
+    Store {
+        path: PathBuf,
+        password: String,
+        key_password: Option<String>,
+    },
 }
 
 impl Source {
     pub(super) fn read(&self) -> Result<Vec<u8>, String> {
         let path = match self {
             Self::Text(text) => return Ok(text.clone().into_bytes()),
-            Self::File(path) => path,
+            Self::File(path) | Self::Store { path, .. } => path,
         };
         let mut bytes = Vec::new();
         match File::open(path).and_then(|file| file.take(MAX_FILE_SIZE).read_to_end(&mut bytes)) {
@@ -243,7 +250,14 @@ impl Source {
 
     /// The content, checked here so that an error is told with the name of the file.
     fn read_as<T>(&self, check: fn(&[u8]) -> Result<T, String>) -> Result<Vec<u8>, String> {
-        let bytes = self.read()?;
+        let bytes = match self {
+            Self::Store { password, key_password: Some(of_key), .. } => {
+                keystore::identity(&self.read()?, password, of_key)
+            }
+            Self::Store { password, .. } => keystore::authorities(&self.read()?, password),
+            _ => Ok(self.read()?),
+        };
+        let bytes = bytes.map_err(|reason| format!("{self}: {reason}"))?;
         check(&bytes).map_err(|reason| format!("{self}: {reason}"))?;
         Ok(bytes)
     }
@@ -259,7 +273,7 @@ impl From<String> for Source {
 impl Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::File(path) => path.display().fmt(f),
+            Self::File(path) | Self::Store { path, .. } => path.display().fmt(f),
             Self::Text(_) => f.write_str("the inline value"),
         }
     }
@@ -274,7 +288,7 @@ impl fmt::Debug for Source {
 impl Serialize for Source {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
-            Self::File(path) => path.serialize(serializer),
+            Self::File(path) | Self::Store { path, .. } => path.serialize(serializer),
             Self::Text(_) => {
                 Err(serde::ser::Error::custom("a profile stores file paths, not file contents"))
             }

@@ -45,8 +45,15 @@ impl Config {
         // A listener that is stricter than `tls` also says who signs and names its clients.
         for other in self.listeners.iter().filter(|it| it.protocol.has_tls()) {
             if other.tls.client_auth > listener.tls.client_auth {
-                let TlsConfig { certificate, key, .. } = listener.tls;
-                listener.tls = TlsConfig { certificate, key, ..other.tls.clone() };
+                let TlsConfig { certificate, key, keystore_password, key_password, .. } =
+                    listener.tls;
+                listener.tls = TlsConfig {
+                    certificate,
+                    key,
+                    keystore_password,
+                    key_password,
+                    ..other.tls.clone()
+                };
             }
         }
         let usual =

@@ -30,7 +30,7 @@ impl ListenerConfig {
     }
 }
 
-/// Files in PEM, and who a client with a certificate is.
+/// Files in PEM, JKS or PKCS#12, and who a client with a certificate is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsConfig {
     pub certificate: Option<PathBuf>,
@@ -39,6 +39,10 @@ pub struct TlsConfig {
     pub authority: Option<PathBuf>,
     pub client_auth: ClientAuth,
     pub principal_rules: Box<str>,
+    /// Each is a password or `file:PATH`.
+    pub keystore_password: Option<Box<str>>,
+    pub key_password: Option<Box<str>>,
+    pub truststore_password: Option<Box<str>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -122,7 +126,16 @@ pub struct AuditConfig {
 impl Default for TlsConfig {
     fn default() -> TlsConfig {
         let (client_auth, principal_rules) = (ClientAuth::None, "DEFAULT".into());
-        TlsConfig { certificate: None, key: None, authority: None, client_auth, principal_rules }
+        TlsConfig {
+            certificate: None,
+            key: None,
+            authority: None,
+            client_auth,
+            principal_rules,
+            keystore_password: None,
+            key_password: None,
+            truststore_password: None,
+        }
     }
 }
 
