@@ -192,7 +192,11 @@ impl ConfigArgs {
             return Err(problems);
         }
         let layers = Layers { file, env, flags: self.settings() };
-        layers.load_with_memory(crate::config::available_memory()).map_err(|error| error.problems)
+        let mut loaded = layers
+            .load_with_memory(crate::config::available_memory())
+            .map_err(|error| error.problems)?;
+        crate::config::container::adapt(&mut loaded, &layers.env).map_err(|it| vec![it])?;
+        Ok(loaded)
     }
 
     /// What the flags set: flag, key, value. `--set` comes first so that a plain flag wins.

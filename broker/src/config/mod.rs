@@ -6,6 +6,7 @@
 //! has the same meaning and the same errors in each.
 
 mod aliases;
+pub(crate) mod container;
 mod error;
 mod kafka;
 mod layers;
