@@ -14,6 +14,8 @@ x-environment: &environment
   SYNOD_PEER_LISTEN: 0.0.0.0:9192
   SYNOD_LISTENERS: PLAINTEXT://:9092,HOST://:19092
   SYNOD_LISTENER_SECURITY_PROTOCOL_MAP: PLAINTEXT:PLAINTEXT,HOST:PLAINTEXT
+  # The host needs no login for the console. So publish its port only on 127.0.0.1.
+  SYNOD_CONSOLE_ANONYMOUS_CLIENTS: gateway
 
 services:
   synod-1:

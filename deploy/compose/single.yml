@@ -11,6 +11,8 @@ services:
       SYNOD_LISTENERS: PLAINTEXT://:9092,HOST://:19092
       SYNOD_ADVERTISED_LISTENERS: PLAINTEXT://synod:9092,HOST://127.0.0.1:9092
       SYNOD_LISTENER_SECURITY_PROTOCOL_MAP: PLAINTEXT:PLAINTEXT,HOST:PLAINTEXT
+      # The host needs no login for the console. So publish its port only on 127.0.0.1.
+      SYNOD_CONSOLE_ANONYMOUS_CLIENTS: gateway
     ports:
       - 127.0.0.1:9092:19092
       - 127.0.0.1:9644:9644

@@ -51,7 +51,8 @@ pub(crate) fn make(
 pub(crate) fn sqs(config: &Config) -> Service {
     let (mut config, listeners) = (config.clone(), config.client_listeners());
     config.console.enabled = true;
-    config.console.allow_anonymous &= !config.console.read_only;
+    config.console.allow_anonymous &=
+        config.console.anonymous_clients.take().is_none() && !config.console.read_only;
     if let Some(exposed) = config.sqs_listen.clone().filter(|it| !it.is_loopback()) {
         config.http_listen = exposed;
     }
@@ -83,6 +84,9 @@ fn settings(config: &Config, addresses: &[SocketAddr]) -> Result<Settings, Strin
             advertised(&listeners, addresses, it),
         )?);
     }
+    let client = |name: &str| name.trim().parse().ok().or_else(gateway);
+    settings.anonymous_clients =
+        own.anonymous_clients.as_ref().map(|it| it.split(',').filter_map(client).collect());
     settings.read_only = own.read_only;
     if let Some(url) = &own.registry_url {
         let url = Registry::url_with_password(url, own.registry_password_file.as_deref())
@@ -150,7 +154,7 @@ fn reason_for_login(config: &Config, listeners: &[ListenerConfig]) -> Option<&'s
     let authenticates = |it: &ListenerConfig| {
         it.protocol.has_sasl() || it.protocol.has_tls() && it.tls.client_auth != ClientAuth::None
     };
-    if !config.http_listen.is_loopback() {
+    if !config.http_listen.is_loopback() && config.console.anonymous_clients.is_none() {
         Some("http_listen is not a loopback address")
     } else if config.http.token_file.is_some() {
         Some("http.token_file is set")
@@ -159,6 +163,14 @@ fn reason_for_login(config: &Config, listeners: &[ListenerConfig]) -> Option<&'s
     } else {
         None
     }
+}
+
+/// Docker forwards a published port from this address.
+fn gateway() -> Option<IpAddr> {
+    let routes = std::fs::read_to_string("/proc/net/route").ok()?;
+    let default =
+        routes.lines().find_map(|it| it.split_once('\t')?.1.strip_prefix("00000000\t"))?;
+    Some(u32::from_str_radix(default.get(..8)?, 16).ok()?.to_ne_bytes().into())
 }
 
 fn password_mechanisms(listener: &ListenerConfig) -> Vec<Mechanism> {
@@ -245,6 +257,7 @@ mod tests {
         assert!(!needs_keys("127.0.0.1:1", |_| {}));
         assert!(needs_keys("127.0.0.1:1", |it| it.http.token_file = Some("tokens".into())));
         assert!(needs_keys("0.0.0.0:1", |_| {}));
+        assert!(needs_keys("0.0.0.0:1", |it| it.console.anonymous_clients = Some("::2".into())));
         assert!(!needs_keys("0.0.0.0:1", |it| it.console.allow_anonymous = true));
         assert!(needs_keys("0.0.0.0:1", |it| {
             (it.console.allow_anonymous, it.console.read_only) = (true, true);

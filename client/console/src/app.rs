@@ -104,6 +104,7 @@ impl App {
         if !is_asset {
             guard::check_host(head, &self.settings)?;
             guard::check_origin(head)?;
+            guard::check_peer(*peer, &self.settings)?;
         }
         *query = Params::parse(head.uri.query().unwrap_or_default().as_bytes())?;
         if !is_public {

@@ -60,6 +60,17 @@ pub(crate) fn check_origin(head: &Parts) -> Result<(), Problem> {
     }
 }
 
+pub(crate) fn check_peer(peer: IpAddr, settings: &Settings) -> Result<(), Problem> {
+    let peer = peer.to_canonical();
+    let is_listed = settings.anonymous_clients.as_ref().is_none_or(|it| it.contains(&peer));
+    let message = || {
+        format!("{peer} is not in console.anonymous_clients; add it, or a SASL listener for logins")
+    };
+    (is_listed || peer.is_loopback() || settings.needs_login())
+        .then_some(())
+        .ok_or_else(|| Problem::new(403, message()))
+}
+
 #[cfg(test)]
 mod tests {
     use synod_client::ClientConfig;

@@ -19,6 +19,8 @@ pub struct Settings {
     pub client: ClientConfig,
     /// The SASL mechanisms that a user's password is tried with.
     pub mechanisms: Vec<Mechanism>,
+    /// If set, a console without a login serves only these addresses and loopback.
+    pub anonymous_clients: Option<Vec<std::net::IpAddr>>,
     /// Whether to reject every request that changes something.
     pub read_only: bool,
     /// Names that the `Host` header may have, besides IP addresses and `localhost`.
@@ -73,6 +75,7 @@ impl Settings {
         Self {
             client,
             mechanisms: Vec::new(),
+            anonymous_clients: None,
             read_only: false,
             hosts: Vec::new(),
             registry_url: None,

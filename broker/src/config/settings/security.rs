@@ -105,6 +105,11 @@ pub(super) static SETTINGS: &[Setting] = &[
         "Whether the console and the API give access to data without a login, even if http_listen \
          is not a loopback address or a listener authenticates its clients."
     ),
+    setting!(
+        console.anonymous_clients,
+        "IP addresses that, like loopback, may use a console without a login. gateway stands for \
+         the default gateway, which is a container's host."
+    ),
     setting!(console.read_only, "Whether the console and the API reject every change."),
     setting!(console.hosts, "More host names for the console and the API, separated by commas."),
     setting!(console.listener, "Listener that the console uses. Unset: the first with passwords."),

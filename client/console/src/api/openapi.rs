@@ -47,12 +47,15 @@ fn document() -> Value {
         },
         // Relative to this document, so that it is also right behind a proxy with a path prefix.
         "servers": [{"url": "../v1"}],
-        "security": [{}, {"basic": []}],
+        "security": [{}, {"basic": []}, {"bearer": []}],
         "paths": paths,
         "components": {
             "schemas": schemas,
             "responses": {"Error": {"description": "The request failed.", "content": content("Error")}},
-            "securitySchemes": {"basic": {"type": "http", "scheme": "basic"}},
+            "securitySchemes": {
+                "basic": {"type": "http", "scheme": "basic"},
+                "bearer": {"type": "http", "scheme": "bearer"},
+            },
         },
     })
 }

@@ -433,6 +433,14 @@ impl Config {
         {
             return Some(("console.oidc_client_id", "a listener with OAUTHBEARER for it".into()));
         }
+        let mut clients =
+            self.console.anonymous_clients.iter().flat_map(|it| it.split(',')).map(str::trim);
+        if clients.any(|it| it != "gateway" && it.parse::<std::net::IpAddr>().is_err()) {
+            return Some((
+                "console.anonymous_clients",
+                "a list of IP addresses and gateway".into(),
+            ));
+        }
         let has_user = registry_url.as_ref().is_some_and(|url| url.contains('@'));
         if registry_password_file.is_some() && !has_user {
             let expected = "a URL such as https://USER@HOST, for console.registry_password_file";

@@ -99,6 +99,8 @@ pub struct ConsoleConfig {
     pub enabled: bool,
     /// Whether it works without a login even where the HTTP port is exposed or others authenticate.
     pub allow_anonymous: bool,
+    /// The only addresses, besides loopback, that may use it without a login.
+    pub anonymous_clients: Option<Box<str>>,
     pub read_only: bool,
     /// More names that the `Host` header may have, separated by commas.
     pub hosts: Option<Box<str>>,

@@ -49,6 +49,7 @@ pub(crate) fn report(context: &Context) -> Bytes {
         "stored_bytes": stored,
         "disk_bytes": disk.map(|it| it.total_size),
         "disk_free_bytes": disk.map(|it| it.free_size),
+        "disk_fault": broker.stall(),
         "events": events,
     });
     report.to_string().into()
