@@ -56,7 +56,7 @@ CONFIGURATION = {
     "Volumes": {f"/{DATA_DIRECTORY}": {}},
     "ExposedPorts": {"9092/tcp": {}, "9192/tcp": {}, "9644/tcp": {}},
     "Healthcheck": {
-        "Test": ["CMD", "wget", "-q", "-Y", "off", "-O", "-", "http://127.0.0.1:9644/readyz"],
+        "Test": ["CMD", "synod", "probe"],
         "Interval": 5 * SECOND,
         "Timeout": 3 * SECOND,
         "StartPeriod": 60 * SECOND,

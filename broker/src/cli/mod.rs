@@ -16,6 +16,7 @@ mod log;
 mod man;
 mod node_label;
 mod output;
+mod probe;
 mod serve;
 mod version;
 
@@ -101,6 +102,9 @@ enum Command {
     /// Print a label of a Kubernetes node
     #[command(hide = true)]
     NodeLabel(node_label::NodeLabelArgs),
+    /// Check whether the broker in this container is ready
+    #[command(hide = true)]
+    Probe,
     /// Print the version, the commit, the target and the supported cluster versions
     Version(version::VersionArgs),
 }
@@ -162,6 +166,7 @@ impl Command {
             Command::Completions { shell } => completions::print(shell),
             Command::Man(args) => args.run(Cli::command()),
             Command::NodeLabel(args) => args.run(),
+            Command::Probe => run_client(probe::run()),
             Command::Version(args) => args.run(),
         }
     }

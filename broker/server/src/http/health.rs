@@ -63,9 +63,14 @@ impl Health {
         self.probe.get().is_some_and(|probe| probe.is_fenced())
     }
 
+    /// What was last set, without examining the replicas.
+    pub(super) fn reported(&self) -> Readiness {
+        self.told.read().unwrap_or_else(|poisoned| poisoned.into_inner()).clone()
+    }
+
     /// The present readiness.
     pub fn readiness(&self) -> Readiness {
-        let told = self.told.read().unwrap_or_else(|poisoned| poisoned.into_inner()).clone();
+        let told = self.reported();
         match self.probe.get().and_then(|probe| probe.fault()) {
             Some(fault) if told == Readiness::Ready => Readiness::Impaired(fault),
             _ => told,

@@ -8,6 +8,8 @@ mod connection;
 mod console;
 mod health;
 mod routes;
+#[cfg(target_os = "linux")]
+mod systemd;
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -62,12 +64,14 @@ impl HttpServer {
         let (stop, stopped) = watch::channel(false);
         let (console, has_tls) =
             (Arc::new(ConsoleSlot::new(health.clone())), security.tls().is_some());
-        let router = routes::Router::new(metrics, health, security.clone());
+        let router = routes::Router::new(metrics, health.clone(), security.clone());
         let services = connection::Services { router, console: console.clone() };
         // A runtime must not be dropped here, as it would be with a thread that does not start.
         let (give, given) = std::sync::mpsc::sync_channel::<Runtime>(1);
         let thread = std::thread::Builder::new().name("http".into()).spawn(move || {
             if let Ok(runtime) = given.recv() {
+                #[cfg(target_os = "linux")]
+                runtime.spawn(systemd::report(health));
                 runtime.block_on(connection::serve(listener, services, security, stopped));
             }
         })?;

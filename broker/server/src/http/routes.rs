@@ -76,6 +76,10 @@ impl Router {
             }
             "/" => index(),
             "/metrics" => self.scrape().await,
+            // Readiness without its reason, which needs no token.
+            "/healthz" if request.uri.query() == Some("ready") => {
+                response(readyz(&self.health).status(), None, "")
+            }
             "/healthz" => healthz(&self.health),
             "/readyz" => readyz(&self.health),
             _ => response(StatusCode::NOT_FOUND, None, "not found; / lists the endpoints\n"),
