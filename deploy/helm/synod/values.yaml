@@ -45,6 +45,14 @@ tls:
   # Empty if the secret has no CA certificate.
   ca: ca.crt
 
+# TLS for the console, the HTTP API and the metrics, with the certificate of `tls`.
+http:
+  tls: false
+
+# The KV store on port 2379 of both Services. With TLS or SASL, also set config.kv.protocol.
+kv:
+  enabled: false
+
 # mTLS between brokers. The certificate of broker N needs the DNS name node-N.synod.internal.
 peerTls:
   secretName: ""
@@ -85,6 +93,11 @@ external:
 clusterDomain: cluster.local
 # "[::]" for pods with IPv6 addresses.
 listenHost: 0.0.0.0
+
+# Added to the broker's container and pod, for example for files with secrets.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
 
 podAnnotations: {}
 podLabels: {}

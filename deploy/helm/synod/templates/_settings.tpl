@@ -50,6 +50,14 @@
 {{- if .Values.peerTls.secretName }}
 - --set=peers.tls=require
 {{- end }}
+{{- if (.Values.http).tls }}
+{{- if not .Values.tls.secretName }}{{ fail "http.tls needs tls.secretName" }}{{ end }}
+- --set=http.tls=true
+{{- end }}
+{{- if (.Values.kv).enabled }}
+- --kv-listen={{ $host }}:2379
+- --set=kv.advertise=$(POD_NAME).{{ $domain }}:2379
+{{- end }}
 {{- with .Values.objectStore }}
 {{- if and .url (eq (empty .secretName) (empty .credentialsSource)) }}
 {{- fail "objectStore.url needs either objectStore.secretName or objectStore.credentialsSource" }}
@@ -83,7 +91,7 @@
 {{- range $name, $value := last . }}
 {{- $key := print $prefix $name }}
 {{- if regexMatch $reserved $key }}
-{{- fail (printf "config.%s cannot be set: the chart's addresses, volumes or probes depend on it" $key) }}
+{{- fail (printf "config.%s cannot be set: the chart's addresses, volumes or probes depend on it; see values.yaml" $key) }}
 {{- else if kindIs "map" $value }}
 {{- include "synod.configArgs" (list (print $key ".") $value) }}
 {{- else if not (kindIs "invalid" $value) }}

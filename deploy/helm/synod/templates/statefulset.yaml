@@ -91,21 +91,25 @@ spec:
             {{- else if .Values.tls.secretName }}
             - {name: SYNOD_CLIENT_TLS, value: "true"}
             {{- end }}
+            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: peer, containerPort: 9192}
             - {name: http, containerPort: 9644}
+            {{- if (.Values.kv).enabled }}
+            - {name: kv, containerPort: 2379}
+            {{- end }}
             {{- if .Values.external.addresses }}
             - {name: external, containerPort: 9094}
             {{- end }}
           # Ready means that the broker's replicas are in sync, so the next pod may be restarted.
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /readyz, port: http{{ if (.Values.http).tls }}, scheme: HTTPS{{ end }}}
             periodSeconds: 2
             timeoutSeconds: 2
           # It responds from the first moment of a startup, and does not depend on other brokers.
           livenessProbe:
-            httpGet: {path: /healthz, port: http}
+            httpGet: {path: /healthz, port: http{{ if (.Values.http).tls }}, scheme: HTTPS{{ end }}}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
@@ -125,6 +129,7 @@ spec:
             - {name: {{ $volume }}, mountPath: /etc/synod/{{ $volume }}, readOnly: true}
             {{- end }}
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         {{- if eq $rackSource "node" }}
         - {name: rack, emptyDir: {}}
@@ -143,6 +148,7 @@ spec:
         - {name: {{ $volume }}, secret: {secretName: {{ quote $secret }}, defaultMode: 288}}
         {{- end }}
         {{- end }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
