@@ -24,6 +24,7 @@ fn a_new_cluster_gets_the_keys_leases_and_quotas_and_higher_revisions() {
         synod kv put b 1; synod kv put a 2 --lease 7; synod kv put b 3; synod kv quota b 1MiB
         head -c 1572857 /dev/zero | tr '\0' v | etcdctl put c
         synod kv snapshot save backup   # saved 3 keys and 1 leases at revision 5
+        fails etcdctl snapshot save other   # use synod kv snapshot save
         stat -c %a backup*   # 600"#;
     transcript(&site, &source, script);
     let expected = all_keys(&old);

@@ -66,6 +66,7 @@ errors! {
     DUPLICATE_WATCH = Unknown "mvcc: duplicate watch ID provided on the WatchStream";
     MALFORMED = InvalidArgument "synod: the message is malformed or incomplete";
     UNKNOWN_METHOD = Unimplemented "synod: this part of etcd's API is not served";
+    FOREIGN_SNAPSHOT = Unimplemented "synod: etcd snapshots are not supported: use synod kv snapshot save";
     COMPRESSED = Unimplemented "synod: compressed messages are not supported";
     ANSWER_TOO_LARGE = ResourceExhausted "synod: the response is too large: request fewer keys at a time";
     TOO_MANY_KEYS = ResourceExhausted "synod: too many keys for one request: use a smaller range";

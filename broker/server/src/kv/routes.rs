@@ -178,6 +178,7 @@ async fn restore(port: &Port, request: RestoreRequest) -> Result<RestoreResponse
 
 fn other_page(exchange: &Exchange, path: &str, needs_post: bool) -> HttpResponse {
     match path {
+        "/etcdserverpb.Maintenance/Snapshot" => exchange.refuse(&Error::FOREIGN_SNAPSHOT),
         _ if exchange.encoding == Encoding::Grpc => exchange.refuse(&Error::UNKNOWN_METHOD),
         "/version" => members::version(),
         _ if needs_post => {

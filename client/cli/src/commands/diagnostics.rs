@@ -13,7 +13,7 @@ use super::doctor::args::DoctorArgs;
 use super::group::args::GroupCommand;
 use super::topic::args::TopicCommand;
 use super::transaction::{self, TransactionCommand};
-use super::{doctor, group, reassignments, topic};
+use super::{backup, doctor, group, mirror, queue, reassignments, topic};
 use crate::access::admin_args::AdminArgs;
 use crate::terminal::output::{Captured, Failure, capture};
 
@@ -138,6 +138,9 @@ fn commands(admin: &AdminArgs) -> Vec<(&'static str, Run<'_>)> {
         ("config", config.boxed_local()),
         ("topic-list", run!(topic::run, TopicCommand::List, topic::args::ListArgs, "--internal")),
         ("group-list", run!(group::run, GroupCommand::List, group::args::ListArgs)),
+        ("queues", run!(queue::run, queue::QueueCommand::List, group::args::ListArgs)),
+        ("mirrors", run!(mirror::run, mirror::MirrorCommand::Status, mirror::status::StatusArgs)),
+        ("backups", backup::run(backup::BackupCommand::Status(admin.clone())).boxed_local()),
         ("transactions", run!(transaction::run, list, transaction::ListArgs)),
         ("hanging-transactions", run!(transaction::run, list, transaction::ListArgs, "--hanging")),
     ]

@@ -7,7 +7,7 @@ mod import_users;
 mod promote;
 mod rewind;
 mod source;
-mod status;
+pub(crate) mod status;
 mod verify;
 
 use std::process::ExitCode;

@@ -36,7 +36,7 @@ pub struct StatusArgs {
     #[arg(default_missing_value = "86400", value_parser = parse_timeout)]
     wait: Option<Duration>,
     #[command(flatten)]
-    admin: AdminArgs,
+    pub(crate) admin: AdminArgs,
 }
 
 pub(super) async fn run(args: StatusArgs) -> Result<(), Failure> {
