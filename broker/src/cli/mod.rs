@@ -27,8 +27,8 @@ use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
 use synod_benches::cli::BenchCommand;
 use synod_client::cli::{
-    AccessKeyCommand, BackupCommand, ClientCommand, ClusterCommand, MirrorCommand, QueueCommand,
-    SecurityCommand, StoreCommand,
+    AccessKeyCommand, ApplyCommand, BackupCommand, ClientCommand, ClusterCommand, MirrorCommand,
+    QueueCommand, SecurityCommand, StoreCommand,
 };
 
 /// Exit code of a wrong command line or configuration.
@@ -67,6 +67,8 @@ enum Command {
     /// Create, inspect and process job queues (share groups)
     #[command(subcommand, alias = "queues")]
     Queue(Box<QueueCommand>),
+    /// Make topics, queues, ACLs and quotas match a file, or export them
+    Apply(Box<ApplyCommand>),
     /// Copy another cluster with the same offsets, to move from it or to stand in for it
     #[command(subcommand, alias = "mirrors")]
     Mirror(Box<MirrorCommand>),
@@ -154,6 +156,7 @@ impl Command {
                 recover_directory(&command).unwrap_or_else(|| run_client(command.run()))
             }
             Command::Queue(command) => run_client(command.run()),
+            Command::Apply(command) => run_client(command.run()),
             Command::Mirror(command) => run_client(command.run()),
             Command::Store(command) => run_client(command.run()),
             Command::Security(command) => run_client(command.run()),

@@ -34,6 +34,7 @@ pub use command_line::{
 };
 pub use commands::access_key::AccessKeyCommand;
 pub use commands::acl::AclCommand;
+pub use commands::apply::ApplyCommand;
 pub use commands::backup::BackupCommand;
 pub use commands::cluster::ClusterCommand;
 pub use commands::cluster::config::OtherSettings;

@@ -138,7 +138,7 @@ impl AddArgs {
         Ok(rules)
     }
 
-    fn rules(&self, permission: Permission) -> Result<Vec<Acl>, String> {
+    pub(crate) fn rules(&self, permission: Permission) -> Result<Vec<Acl>, String> {
         let principal =
             self.named.principal.as_ref().ok_or("specify the principal that the ACLs apply to")?;
         let user = principal.strip_prefix("User:").map(principal::to_store);

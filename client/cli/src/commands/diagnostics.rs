@@ -63,7 +63,7 @@ macro_rules! args {
     }};
 }
 
-fn parse<A: Args + FromArgMatches>(words: &[&str]) -> Result<A, Failure> {
+pub(crate) fn parse<A: Args + FromArgMatches>(words: &[&str]) -> Result<A, Failure> {
     let command = A::augment_args(clap::Command::new("synod").no_binary_name(true));
     let matches = command.try_get_matches_from(words).map_err(Failure::failed)?;
     A::from_arg_matches(&matches).map_err(Failure::failed)

@@ -2,6 +2,7 @@
 
 pub(crate) mod access_key;
 pub(crate) mod acl;
+pub(crate) mod apply;
 pub(crate) mod backup;
 pub(crate) mod cluster;
 pub(crate) mod consume;

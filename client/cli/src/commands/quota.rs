@@ -11,7 +11,7 @@ use crate::arguments::principal;
 use crate::reports::Quota;
 use crate::terminal::output::{Failure, print_table};
 
-const KEYS: [&str; 5] = [
+pub(crate) const KEYS: [&str; 5] = [
     "producer_byte_rate",
     "consumer_byte_rate",
     "request_percentage",
@@ -94,14 +94,11 @@ pub struct Whose {
 
 pub(crate) async fn run(command: QuotaCommand) -> Result<(), Failure> {
     let (quotas, whose) = match command {
-        QuotaCommand::Set(SetArgs { quotas, mut whose }) => {
-            whose.for_user = whose.for_user.as_deref().map(principal::to_store);
-            let entity = whose.entity()?;
-            let changes: Vec<_> = quotas.iter().map(|&(key, value)| (key, Some(value))).collect();
-            whose.admin.admin().await?.alter_quotas(&entity, &changes).await?;
-            let quota =
-                |(key, value)| Quota { entity: entity.clone(), key: String::from(key), value };
-            (quotas.into_iter().map(quota).collect(), whose)
+        QuotaCommand::Set(mut args) => {
+            let quotas = args.quotas()?;
+            let changes: Vec<_> = quotas.iter().map(|it| (&*it.key, Some(it.value))).collect();
+            args.whose.admin.admin().await?.alter_quotas(&args.whose.entity()?, &changes).await?;
+            (quotas, args.whose)
         }
         QuotaCommand::List(mut whose) => {
             let mut quotas = all(&whose.admin.admin().await?).await?;
@@ -137,6 +134,18 @@ async fn all(admin: &Admin) -> Result<Vec<Quota>, Failure> {
         values.into_iter().map(move |(key, value)| Quota { entity: entity.clone(), key, value })
     });
     Ok(all.collect())
+}
+
+impl SetArgs {
+    pub(crate) fn quotas(&mut self) -> Result<Vec<Quota>, Failure> {
+        self.whose.for_user = self.whose.for_user.as_deref().map(principal::to_store);
+        let entity = self.whose.entity()?;
+        Ok(self
+            .quotas
+            .iter()
+            .map(|&(key, value)| Quota { entity: entity.clone(), key: key.into(), value })
+            .collect())
+    }
 }
 
 impl Whose {

@@ -68,6 +68,13 @@ impl From<io::Error> for Failure {
 }
 
 impl Failure {
+    pub(crate) fn reason(self) -> String {
+        match self {
+            Self::Usage(it) | Self::Failed(it) => it,
+            _ => "the output was closed".into(),
+        }
+    }
+
     pub(crate) fn usage(reason: impl Display) -> Self {
         Self::Usage(reason.to_string())
     }

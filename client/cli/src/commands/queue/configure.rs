@@ -19,10 +19,10 @@ use crate::commands::group::config::{self, Changes};
 use crate::terminal::each::{Outcome, for_each};
 use crate::terminal::output::{Failure, all_well, complain, warn};
 
-pub(super) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
-const DEAD_LETTER_COPY: &str = "errors.deadletterqueue.copy.record.enable";
-const DEAD_LETTER_ENABLE: &str = "errors.deadletterqueue.group.enable";
-pub(super) const OFFSET_RESET: &str = "share.auto.offset.reset";
+pub(crate) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+pub(crate) const DEAD_LETTER_COPY: &str = "errors.deadletterqueue.copy.record.enable";
+pub(crate) const DEAD_LETTER_ENABLE: &str = "errors.deadletterqueue.group.enable";
+pub(crate) const OFFSET_RESET: &str = "share.auto.offset.reset";
 
 /// Arguments of `queue create`.
 #[derive(Debug, Args)]
@@ -118,15 +118,37 @@ impl Configs {
     }
 }
 
+/// A queue to create or complete.
+pub(crate) struct NewQueue {
+    pub(crate) group: String,
+    pub(crate) topics: Vec<String>,
+    partitions: Option<i32>,
+    pub(crate) changes: Changes,
+}
+
+impl From<CreateArgs> for NewQueue {
+    fn from(CreateArgs { group, topics, partitions, configs, .. }: CreateArgs) -> Self {
+        let topics = if topics.is_empty() { vec![group.clone()] } else { topics };
+        Self { group, topics, partitions, changes: configs.changes() }
+    }
+}
+
 pub(super) async fn create(args: CreateArgs) -> Result<(), Failure> {
-    let (admin, group) = (args.admin.admin().await?, &args.group);
-    let topics = if args.topics.is_empty() { vec![group.clone()] } else { args.topics };
+    let (output, mut queue) = (args.admin.clone(), NewQueue::from(args));
+    let admin = output.admin().await?;
+    add_defaults(&admin, &mut queue).await?;
+    set_up(&admin, &queue).await?;
+    config::show_changes(&output, queue.changes)
+}
+
+pub(crate) async fn add_defaults(admin: &Admin, queue: &mut NewQueue) -> Result<(), Failure> {
+    let NewQueue { group, changes, .. } = queue;
     let existing = admin.group(group).await?;
     if existing.state != "Dead" && existing.protocol_type != "share" {
         let reason = format!("group {group} is a consumer group: choose another id for the queue");
         return Err(Failure::failed(reason));
     }
-    let (own, mut changes) = (own_configs(&admin, group).await?, args.configs.changes());
+    let own = own_configs(admin, group).await?;
     let mut defaults = vec![(OFFSET_RESET, "earliest".into())];
     let is_synod = admin.has_job_commands().await?;
     defaults.extend(is_synod.then(|| ("share.acquire.mode", "record_limit".into())));
@@ -137,22 +159,28 @@ pub(super) async fn create(args: CreateArgs) -> Result<(), Failure> {
     for (name, value) in defaults.into_iter().filter(|(name, _)| !own.contains_key(*name)) {
         changes.entry(name.into()).or_insert(Some(value));
     }
-    apply(&admin, group, &topics, &changes).await?;
-    for name in &topics {
-        create_topic(&admin, NewTopic::new(name).partitions(args.partitions.unwrap_or(-1))).await?;
+    Ok(())
+}
+
+pub(crate) async fn set_up(admin: &Admin, queue: &NewQueue) -> Result<(), Failure> {
+    let NewQueue { group, topics, partitions, changes } = queue;
+    let (own, is_synod) = (own_configs(admin, group).await?, admin.has_job_commands().await?);
+    apply(admin, group, topics, changes).await?;
+    for name in topics {
+        create_topic(admin, NewTopic::new(name).partitions(partitions.unwrap_or(-1))).await?;
         // With one partition, every client's cancellation finds its record.
         let delays = NewTopic::new(delay_topic(name)).partitions(1).config(TARGET, name);
-        if is_synod && let Err(error) = create_topic(&admin, delays).await {
+        if is_synod && let Err(error) = create_topic(admin, delays).await {
             complain(&format!("warning: `synod produce {name} --delay` will not work: {error}"));
         }
     }
     let reset = changes.get(OFFSET_RESET).map_or(own.get(OFFSET_RESET), Option::as_ref);
     match reset.map(String::as_str) {
-        Some("earliest") => start_at(&admin, group, &topics, OffsetSpec::Beginning).await?,
-        Some("latest") => start_at(&admin, group, &topics, OffsetSpec::End).await?,
+        Some("earliest") => start_at(admin, group, topics, OffsetSpec::Beginning).await?,
+        Some("latest") => start_at(admin, group, topics, OffsetSpec::End).await?,
         _ => {}
     }
-    config::show_changes(&args.admin, changes)
+    Ok(())
 }
 
 pub(super) async fn alter(args: AlterArgs) -> Result<(), Failure> {
@@ -194,7 +222,7 @@ pub(super) async fn delete(args: DeleteArgs) -> Result<(), Failure> {
 }
 
 /// The configs that a group sets itself.
-pub(super) async fn own_configs(
+pub(crate) async fn own_configs(
     admin: &Admin,
     group: &str,
 ) -> Result<BTreeMap<String, String>, Error> {

@@ -1,6 +1,6 @@
 //! `synod queue …`. A queue is a share group with its topics.
 
-mod configure;
+pub(crate) mod configure;
 mod describe;
 mod job;
 mod letter;

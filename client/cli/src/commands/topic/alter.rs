@@ -137,6 +137,16 @@ fn resource(topic: &str) -> ConfigResource {
     ConfigResource::Topic(topic.to_owned())
 }
 
+/// The reassignments that give a topic this replication factor.
+pub(crate) async fn resize(admin: &Admin, topic: &str, factor: i16) -> Result<Targets, Failure> {
+    let plan = Planner::new(admin, factor.unsigned_abs().into()).await?.plan(admin, topic).await?;
+    Ok(plan
+        .reassignments
+        .into_iter()
+        .map(|it| (TopicPartition::new(topic, it.partition), Some(it.to)))
+        .collect())
+}
+
 /// Plans the reassignments that give topics a replication factor.
 struct Planner {
     factor: usize,

@@ -12,22 +12,26 @@ const QUOTED_LENGTH: usize = 40;
 
 /// A topic as the file wants it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct WantedTopic {
-    pub(super) name: String,
-    pub(super) partitions: Option<i32>,
-    pub(super) replicas: Option<i16>,
+pub(crate) struct WantedTopic {
+    pub(crate) name: String,
+    pub(crate) partitions: Option<i32>,
+    pub(crate) replicas: Option<i16>,
     /// All that shall be set; other settings have their defaults.
-    pub(super) configs: BTreeMap<String, String>,
+    pub(crate) configs: BTreeMap<String, String>,
 }
 
-/// Reads a file.
+/// Reads a file, except for the `other` sections.
 ///
 /// # Errors
 /// All that is wrong with it, in order, each with its line and key.
-pub(super) fn parse(path: &str, text: &str) -> Result<Vec<WantedTopic>, Vec<String>> {
+pub(crate) fn parse(
+    path: &str,
+    text: &str,
+    other: &[&str],
+) -> Result<Vec<WantedTopic>, Vec<String>> {
     let mut reader = Reader { path, text, problems: Vec::new() };
     let topics = match DeTable::parse(text) {
-        Ok(table) => reader.whole(table.get_ref()),
+        Ok(table) => reader.whole(table.get_ref(), other),
         Err(error) => {
             let (position, reason) = toml_error(text, &error);
             reader.problem(position, reason);
@@ -50,7 +54,7 @@ impl Reader<'_> {
         self.problems.push(format!("{}:{line}: {reason}", self.path));
     }
 
-    fn whole(&mut self, table: &DeTable<'_>) -> Vec<WantedTopic> {
+    fn whole(&mut self, table: &DeTable<'_>, skipped: &[&str]) -> Vec<WantedTopic> {
         let mut defaults = WantedTopic::default();
         if let Some((_, section)) = table.iter().find(|(key, _)| key.get_ref() == "defaults") {
             match section.get_ref() {
@@ -61,7 +65,7 @@ impl Reader<'_> {
         let mut topics = Vec::new();
         for (key, value) in in_order(table) {
             match (&**key.get_ref(), value.get_ref()) {
-                ("defaults", _) => {}
+                (name, _) if name == "defaults" || skipped.contains(&name) => {}
                 ("topic", DeValue::Table(named)) => {
                     for (name, value) in in_order(named) {
                         topics.extend(self.named(name.get_ref(), value, &defaults));
@@ -71,7 +75,10 @@ impl Reader<'_> {
                     self.problem(key.span().start, "topic must contain sections: [topic.NAME]");
                 }
                 (other, _) => {
-                    let reason = format!("unknown key {other}: use [defaults] and [topic.NAME]");
+                    let reason = format!(
+                        "unknown key {other}: use [defaults] and [topic.NAME]; synod apply also \
+                         takes [queue.NAME], [[acl]] and [[quota]]"
+                    );
                     self.problem(key.span().start, reason);
                 }
             }
@@ -207,7 +214,7 @@ mod tests {
             preallocate = true
             min.cleanable.dirty.ratio = 0.5
         ";
-        let topics = parse("t.toml", text).unwrap();
+        let topics = parse("t.toml", text, &[]).unwrap();
         assert_eq!(topics.len(), 2);
         assert_eq!((topics[0].name.as_str(), topics[0].partitions), ("orders", Some(12)));
         assert_eq!(topics[0].replicas, Some(2));
@@ -222,7 +229,7 @@ mod tests {
             "retention.ms=1",
         ];
         assert_eq!(configs, expected);
-        assert_eq!(parse("t.toml", "").unwrap(), []);
+        assert_eq!(parse("t.toml", "", &[]).unwrap(), []);
     }
 
     #[test]
@@ -245,10 +252,11 @@ mod tests {
             ("\n\n[topic.a", "t:3: "),
         ];
         for (text, expected) in cases {
-            let problems = parse("t", text).expect_err(text);
+            let problems = parse("t", text, &[]).expect_err(text);
             assert!(problems[0].starts_with(expected), "{text:?}: {problems:?}");
         }
-        let two = parse("t", "[topic.a]\npartitions = -1\n[topic.b]\nreplicas = 'x'").unwrap_err();
+        let two =
+            parse("t", "[topic.a]\npartitions = -1\n[topic.b]\nreplicas = 'x'", &[]).unwrap_err();
         assert_eq!(two.len(), 2, "{two:?}");
     }
 }

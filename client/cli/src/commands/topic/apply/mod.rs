@@ -1,10 +1,12 @@
 //! `synod topic apply`
 
-mod file;
-mod plan;
+pub(crate) mod file;
+pub(crate) mod plan;
 
 use std::io::{self, Read};
 
+use file::WantedTopic;
+use plan::{Action, Step};
 use serde::Serialize;
 use synod_client_core::Error;
 use synod_client_core::admin::{Admin, ConfigResource};
@@ -15,8 +17,6 @@ use crate::inspection::retention::Preview;
 use crate::terminal::output::{Failure, all_well, complain, print, warn};
 use crate::terminal::progress::Progress;
 use crate::terminal::prompt;
-use file::WantedTopic;
-use plan::{Action, Step};
 
 /// Largest file that is read, in bytes.
 const MAX_FILE_SIZE: u64 = 16 << 20;
@@ -29,12 +29,8 @@ struct Applied {
 }
 
 pub(crate) async fn run(args: ApplyArgs) -> Result<(), Failure> {
-    let is_asking = !args.dry_run && !args.yes;
-    if is_asking && (args.file == "-" || !prompt::is_possible()) {
-        let reason = "nobody can be asked: give --yes to make the changes, --dry-run to see them";
-        return Err(Failure::usage(reason));
-    }
-    let wanted = read(&args.file)?;
+    check_confirmation(&args.file, !args.dry_run && !args.yes)?;
+    let (wanted, _) = read(&args.file, &[])?;
     let admin = args.admin.admin().await?;
     let mut steps = plan(&admin, &wanted).await?;
     for step in &mut steps {
@@ -59,8 +55,16 @@ pub(crate) async fn run(args: ApplyArgs) -> Result<(), Failure> {
     all_well(result.topics.into_iter().filter_map(|step| step.error))
 }
 
-/// What the file says; every error in it is told.
-fn read(path: &str) -> Result<Vec<WantedTopic>, Failure> {
+pub(crate) fn check_confirmation(file: &str, is_needed: bool) -> Result<(), Failure> {
+    if is_needed && (file == "-" || !prompt::is_possible()) {
+        let reason = "nobody can be asked: give --yes to make the changes, --dry-run to see them";
+        return Err(Failure::usage(reason));
+    }
+    Ok(())
+}
+
+/// The topics of a file, and its text. Every error is reported.
+pub(crate) fn read(path: &str, other: &[&str]) -> Result<(Vec<WantedTopic>, String), Failure> {
     let cannot = |error: io::Error| Failure::failed(format!("cannot read {path}: {error}"));
     let mut bytes = Vec::new();
     let limit = MAX_FILE_SIZE + 1;
@@ -72,14 +76,14 @@ fn read(path: &str) -> Result<Vec<WantedTopic>, Failure> {
         return Err(Failure::usage(format!("{path}: more than {MAX_FILE_SIZE} bytes")));
     }
     let text = text_of_file(&bytes).map_err(|error| Failure::usage(format!("{path}: {error}")))?;
-    file::parse(path, &text).map_err(|mut problems| {
+    file::parse(path, &text, other).map(|topics| (topics, text)).map_err(|mut problems| {
         let last = problems.pop().unwrap_or_default();
         problems.iter().for_each(|problem| complain(problem));
         Failure::Usage(last)
     })
 }
 
-async fn plan(admin: &Admin, wanted: &[WantedTopic]) -> Result<Vec<Step>, Failure> {
+pub(crate) async fn plan(admin: &Admin, wanted: &[WantedTopic]) -> Result<Vec<Step>, Failure> {
     let topics = admin.topics().await?;
     let mut progress = Progress::new("topics compared", Some(wanted.len() as u64));
     let mut steps = Vec::new();
@@ -98,7 +102,7 @@ async fn plan(admin: &Admin, wanted: &[WantedTopic]) -> Result<Vec<Step>, Failur
 }
 
 /// Lets the cluster check a step, so that nothing is changed unless all can be.
-async fn check(admin: &Admin, step: &mut Step) {
+pub(crate) async fn check(admin: &Admin, step: &mut Step) {
     let checked = match step.action {
         Action::Create => admin.check_topic(step.new_topic()).await,
         Action::Change => change(admin, step, true).await,
@@ -110,7 +114,7 @@ async fn check(admin: &Admin, step: &mut Step) {
     }
 }
 
-async fn preview_retention(admin: &Admin, steps: &mut [Step]) {
+pub(crate) async fn preview_retention(admin: &Admin, steps: &mut [Step]) {
     let changed = steps.iter().filter(|step| step.action == Action::Change);
     let changes: Vec<_> = changed.map(|step| (&*step.topic, step.config_changes())).collect();
     let by_topic = changes.iter().map(|(topic, changes)| (*topic, &changes[..])).collect();
@@ -133,7 +137,7 @@ async fn change(admin: &Admin, step: &Step, validate_only: bool) -> Result<(), E
 }
 
 /// Makes the changes; what fails is noted, and the rest is still done.
-async fn apply(admin: &Admin, steps: &mut [Step]) {
+pub(crate) async fn apply(admin: &Admin, steps: &mut [Step]) {
     let mut progress = Progress::new("topics", Some(steps.len() as u64));
     for (count, step) in steps.iter_mut().enumerate() {
         progress.show(count as u64);

@@ -12,7 +12,7 @@ use crate::inspection::retention::Expiring;
 /// What is to be done with a topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Action {
+pub(crate) enum Action {
     Create,
     Change,
     /// It is as it shall be.
@@ -23,33 +23,33 @@ pub(super) enum Action {
 
 /// A setting's change; `None`: not set on the topic.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(super) struct SettingStep {
-    pub(super) name: String,
-    pub(super) from: Option<String>,
-    pub(super) to: Option<String>,
+pub(crate) struct SettingStep {
+    pub(crate) name: String,
+    pub(crate) from: Option<String>,
+    pub(crate) to: Option<String>,
 }
 
 /// The plan for one topic.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(super) struct Step {
-    pub(super) topic: String,
-    pub(super) action: Action,
+pub(crate) struct Step {
+    pub(crate) topic: String,
+    pub(crate) action: Action,
     /// Partitions now, if the topic exists.
-    pub(super) partitions_from: Option<usize>,
+    pub(crate) partitions_from: Option<usize>,
     /// Partitions after; `None`: the broker's default for a new topic, else no change.
-    pub(super) partitions_to: Option<i32>,
+    pub(crate) partitions_to: Option<i32>,
     /// Replicas of a new topic, if the file says.
-    pub(super) replicas: Option<i16>,
-    pub(super) settings: Vec<SettingStep>,
+    pub(crate) replicas: Option<i16>,
+    pub(crate) settings: Vec<SettingStep>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) expiring: Option<Expiring>,
+    pub(crate) expiring: Option<Expiring>,
     /// Why it is refused, or why applying it failed.
-    pub(super) error: Option<String>,
+    pub(crate) error: Option<String>,
 }
 
 impl Step {
     /// The plan for a topic that does not exist yet.
-    pub(super) fn create(wanted: &WantedTopic) -> Self {
+    pub(crate) fn create(wanted: &WantedTopic) -> Self {
         let setting = |(name, value): (&String, &String)| SettingStep {
             name: name.clone(),
             from: None,
@@ -68,7 +68,7 @@ impl Step {
     }
 
     /// The plan for a topic that exists, with all its settings.
-    pub(super) fn change(wanted: &WantedTopic, found: &Topic, configs: &[ConfigEntry]) -> Self {
+    pub(crate) fn change(wanted: &WantedTopic, found: &Topic, configs: &[ConfigEntry]) -> Self {
         let count = found.partitions.len();
         let more = wanted.partitions.filter(|&wanted| usize::try_from(wanted) != Ok(count));
         let error = impossible(wanted, found);
@@ -91,7 +91,7 @@ impl Step {
     }
 
     /// The topic to create.
-    pub(super) fn new_topic(&self) -> NewTopic {
+    pub(crate) fn new_topic(&self) -> NewTopic {
         let mut topic = NewTopic::new(&self.topic);
         if let Some(count) = self.partitions_to {
             topic = topic.partitions(count);
@@ -106,7 +106,7 @@ impl Step {
     }
 
     /// The changes of settings.
-    pub(super) fn config_changes(&self) -> Vec<ConfigChange> {
+    pub(crate) fn config_changes(&self) -> Vec<ConfigChange> {
         let change = |setting: &SettingStep| match &setting.to {
             Some(value) => ConfigChange::Set(setting.name.clone(), value.clone()),
             None => ConfigChange::Unset(setting.name.clone()),
@@ -190,10 +190,10 @@ impl fmt::Display for Step {
 
 #[cfg(test)]
 mod tests {
+    use synod_client_core::cluster::Partition;
     use synod_wire::{ErrorCode, Uuid};
 
     use super::*;
-    use synod_client_core::cluster::Partition;
 
     fn found(partitions: i32, replicas: i32) -> Topic {
         let partition = |index| Partition {

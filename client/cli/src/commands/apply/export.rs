@@ -1,0 +1,92 @@
+//! `synod apply --export`
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+use synod_client_core::admin::{Admin, ConfigResource, ConfigSource};
+use synod_wire::security::{Acl, PatternType, ResourceType};
+use toml::Table;
+
+use super::plan::acls_if_enabled;
+use super::sections;
+use crate::access::admin_args::AdminArgs;
+use crate::commands::queue::configure::{DEAD_LETTER_TOPIC, own_configs};
+use crate::terminal::output::{Failure, all_well, complain, print};
+use crate::terminal::progress::Progress;
+
+pub(super) async fn run(args: &AdminArgs) -> Result<(), Failure> {
+    let (admin, mut file) = (args.admin().await?, json!({}));
+    add_topics(&admin, &mut file).await?;
+    add_queues(&admin, &mut file).await?;
+    let (mut acls, mut quotas, mut omitted) = (Vec::new(), Vec::new(), Vec::new());
+    for acl in acls_if_enabled(&admin).await? {
+        match acl_entry(&acl) {
+            Some(entry) => acls.push(entry),
+            None => omitted.push(format!("the file cannot express this ACL: {acl}")),
+        }
+    }
+    for (entity, values) in admin.quotas().await? {
+        let mut entry = json!(values);
+        for (kind, name) in entity.parts() {
+            let (prefix, value) = name.map_or(("each", json!(true)), |it| ("for", json!(it)));
+            entry[format!("{prefix}-{}", kind.trim_end_matches("-id"))] = value;
+        }
+        quotas.push(entry);
+    }
+    for (name, entries) in
+        [("acl", acls), ("quota", quotas)].into_iter().filter(|it| !it.1.is_empty())
+    {
+        file[name] = entries.into();
+    }
+    args.show(&file, |it| print(&toml::to_string(it).map_err(Failure::failed)?))?;
+    all_well(omitted)
+}
+
+async fn add_topics(admin: &Admin, file: &mut Value) -> Result<(), Failure> {
+    let (topics, moves) = (admin.topics().await?, admin.reassignments().await.unwrap_or_default());
+    let mut progress = Progress::new("topics", Some(topics.len() as u64));
+    for (count, topic) in (0..).zip(topics.iter().filter(|it| !it.is_internal)) {
+        progress.show(count);
+        let moving = moves.iter().find(|it| it.partition.topic == topic.name);
+        let current = topic.partitions.first().map_or(1, |it| it.replicas.len());
+        let replicas = moving.map_or(current, |it| it.replicas.len() - it.removing.len());
+        let mut entry = json!({"partitions": topic.partitions.len(), "replicas": replicas});
+        let configs = admin.describe_config(&ConfigResource::Topic(topic.name.to_string())).await?;
+        for it in configs.into_iter().filter(|it| it.source == ConfigSource::Topic) {
+            entry["config"][it.name] = it.value.unwrap_or_default().into();
+        }
+        file["topic"][&*topic.name] = entry;
+    }
+    Ok(())
+}
+
+async fn add_queues(admin: &Admin, file: &mut Value) -> Result<(), Failure> {
+    for group in admin.groups().await?.into_iter().filter(|it| it.protocol_type == "share") {
+        let (configs, offsets) =
+            (own_configs(admin, &group.id).await?, admin.share_group_offsets(&group.id).await?);
+        let topics = BTreeSet::from_iter(offsets.keys().map(|it| &*it.topic));
+        if topics.is_empty() {
+            complain(&format!("warning: queue {} is omitted, because it has no topic", group.id));
+            continue;
+        }
+        let mut entry = json!({"topic": topics, "config": configs});
+        if !configs.contains_key(DEAD_LETTER_TOPIC) {
+            entry["no-dead-letters"] = true.into();
+        }
+        file["queue"][group.id] = entry;
+    }
+    Ok(())
+}
+
+/// `None`: the entry would be read as another ACL.
+fn acl_entry(acl: &Acl) -> Option<Value> {
+    let name = |variant: Value| variant.as_str().unwrap_or_default().replace('_', "-");
+    let mut entry = json!({"operation": name(json!(acl.operation)), "host": acl.host});
+    entry[name(json!(acl.permission))] = json!(acl.principal);
+    entry[name(json!(acl.resource_type))] =
+        if acl.resource_type == ResourceType::Cluster { json!(true) } else { json!(acl.name) };
+    if acl.pattern_type == PatternType::Prefixed {
+        entry["prefixed"] = true.into();
+    }
+    (sections::acls(Table::try_from(&entry).ok()?).ok()? == [acl.clone()]).then_some(entry)
+}

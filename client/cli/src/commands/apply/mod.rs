@@ -1,0 +1,87 @@
+//! `synod apply`
+
+mod export;
+mod plan;
+mod sections;
+
+use std::process::ExitCode;
+
+use clap::Args;
+use futures_util::future::LocalBoxFuture;
+use plan::Plan;
+use sections::Sections;
+
+use super::topic::apply::{check_confirmation, read};
+use crate::access::admin_args::AdminArgs;
+use crate::terminal::output::{Failure, all_well, conclude, print};
+use crate::terminal::prompt;
+
+/// Arguments of `apply`.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Example file:
+  [topic.orders]
+  partitions = 12
+  config.retention.ms = '7d'
+  [queue.jobs]
+  max-deliveries = 3
+  [[acl]]
+  allow = 'alice'
+  producer = true
+  topic = 'orders'
+  [[quota]]
+  for-user = 'alice'
+  producer_byte_rate = '10MB'
+
+Topics and queues are never deleted.")]
+pub struct ApplyCommand {
+    /// TOML file, or - for standard input
+    #[arg(required_unless_present = "export", value_hint = clap::ValueHint::FilePath)]
+    file: Option<String>,
+    /// Show and validate the changes without applying them
+    #[arg(long, conflicts_with = "yes")]
+    dry_run: bool,
+    /// Also delete the ACLs and quotas that are not in the file
+    #[arg(long)]
+    prune: bool,
+    /// Print the cluster's current state as such a file
+    #[arg(long, conflicts_with_all = ["file", "dry_run", "prune", "yes"])]
+    export: bool,
+    /// Skip the confirmation
+    #[arg(short, long)]
+    yes: bool,
+    #[command(flatten)]
+    admin: AdminArgs,
+}
+
+impl ApplyCommand {
+    /// As [`ClientCommand::run`](crate::ClientCommand::run).
+    pub fn run(self) -> LocalBoxFuture<'static, ExitCode> {
+        Box::pin(async move { conclude(run(self).await) })
+    }
+}
+
+async fn run(args: ApplyCommand) -> Result<(), Failure> {
+    let Some(path) = &args.file else { return export::run(&args.admin).await };
+    check_confirmation(path, !args.dry_run && !args.yes)?;
+    let (topics, text) = read(path, &["queue", "acl", "quota"])?;
+    let sections =
+        Sections::parse(&text).map_err(|why| Failure::usage(format!("{path}: {why}")))?;
+    // With --prune, the empty output of a failed generator would delete all ACLs.
+    if topics.len() + sections.queues.len() + sections.acls.len() + sections.quotas.len() == 0 {
+        return Err(Failure::usage(format!("{path}: the file declares nothing")));
+    }
+    let admin = args.admin.admin().await?;
+    let mut plan = Plan::new(&admin, topics, sections, args.prune).await?;
+    if !args.admin.json {
+        print(&plan.to_string())?;
+    }
+    if plan.errors().is_empty() && plan.change_count() > 0 && !args.dry_run {
+        if !args.yes && !prompt::is_agreed("Make these changes?")? {
+            return Err(Failure::failed("nothing was changed"));
+        }
+        plan.apply(&admin).await;
+    }
+    args.admin.show(&plan, |it| print(if it.applied { "applied\n" } else { "" }))?;
+    all_well(plan.errors())
+}

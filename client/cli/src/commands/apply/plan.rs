@@ -1,0 +1,273 @@
+//! The differences between a file and the cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use serde::Serialize;
+use synod_client_core::admin::{Admin, QuotaEntity};
+use synod_wire::ErrorCode;
+use synod_wire::jobs::delay_topic;
+use synod_wire::security::{Acl, Escaped, Permission};
+
+use super::sections::Sections;
+use crate::arguments::schedule::TARGET;
+use crate::commands::group::config;
+use crate::commands::queue::configure::{
+    self, DEAD_LETTER_COPY, DEAD_LETTER_ENABLE, DEAD_LETTER_TOPIC, NewQueue, OFFSET_RESET,
+};
+use crate::commands::topic::alter::resize;
+use crate::commands::topic::apply as topics;
+use crate::commands::topic::apply::file::WantedTopic;
+use crate::commands::topic::apply::plan::{Action, Step};
+use crate::reassignment::reassign;
+use crate::terminal::output::{Failure, complain};
+
+/// `queue create` sets these, so a queue keeps them if the file omits them.
+const KEPT: [&str; 4] = [OFFSET_RESET, "share.acquire.mode", DEAD_LETTER_TOPIC, DEAD_LETTER_COPY];
+
+#[derive(Default, Serialize)]
+pub(super) struct Plan {
+    topics: Vec<Step>,
+    /// In their order of execution, which follows the topics.
+    changes: Vec<Change>,
+    pub(super) applied: bool,
+}
+
+#[derive(Serialize)]
+struct Change {
+    /// Lines that begin with `+`, `~` or `-`.
+    diff: Vec<String>,
+    applied: bool,
+    error: Option<String>,
+    #[serde(skip)]
+    work: Work,
+}
+
+enum Work {
+    Replicas(String, i16),
+    Queue(NewQueue),
+    Quota(QuotaEntity, String, Option<f64>),
+    AddAcls(Vec<Acl>),
+    DeleteAcls(Vec<Acl>),
+}
+
+impl Plan {
+    pub(super) async fn new(
+        admin: &Admin,
+        mut wanted: Vec<WantedTopic>,
+        sections: Sections,
+        prunes: bool,
+    ) -> Result<Self, Failure> {
+        let mut plan = Self::default();
+        for queue in sections.queues {
+            plan.add_queue(admin, queue, &mut wanted).await?;
+        }
+        plan.add_topics(admin, wanted).await?;
+        if prunes || !sections.quotas.is_empty() {
+            plan.add_quotas(admin, sections.quotas, prunes).await?;
+        }
+        let found = match sections.acls.is_empty() {
+            true if prunes => acls_if_enabled(admin).await?,
+            true => Vec::new(),
+            false => admin.acls().await?,
+        };
+        plan.add_acls(&BTreeSet::from_iter(found), &sections.acls, prunes);
+        Ok(plan)
+    }
+
+    fn add(&mut self, diff: Vec<String>, work: Work, error: Option<Failure>) {
+        if !diff.is_empty() {
+            self.changes.push(Change {
+                diff,
+                applied: false,
+                error: error.map(Failure::reason),
+                work,
+            });
+        }
+    }
+
+    async fn add_topics(
+        &mut self,
+        admin: &Admin,
+        mut wanted: Vec<WantedTopic>,
+    ) -> Result<(), Failure> {
+        let metadata = admin.cluster().all_topics().await?;
+        for WantedTopic { name, replicas, .. } in &mut wanted {
+            let Some(found) = metadata.topic(name) else { continue };
+            let Some(to) = replicas.take() else { continue };
+            let mut factors = found.partitions.iter().map(|it| it.replicas.len() as i16);
+            if let Some(from) = factors.find(|it| *it != to) {
+                let diff = vec![format!("~ replicas of topic {name} {from} -> {to}")];
+                self.add(
+                    diff,
+                    Work::Replicas(name.clone(), to),
+                    resize(admin, name, to).await.err(),
+                );
+            }
+        }
+        wanted.sort_by_key(|it| it.configs.contains_key(TARGET));
+        self.topics = topics::plan(admin, &wanted).await?;
+        for step in &mut self.topics {
+            topics::check(admin, step).await;
+        }
+        topics::preview_retention(admin, &mut self.topics).await;
+        Ok(())
+    }
+
+    async fn add_queue(
+        &mut self,
+        admin: &Admin,
+        mut queue: NewQueue,
+        declared: &mut [WantedTopic],
+    ) -> Result<(), Failure> {
+        let (own, offsets) = (
+            configure::own_configs(admin, &queue.group).await?,
+            admin.share_group_offsets(&queue.group).await?,
+        );
+        if offsets.is_empty() {
+            configure::add_defaults(admin, &mut queue).await?;
+        }
+        let NewQueue { group, topics, changes, .. } = &mut queue;
+        for name in own.keys().filter(|it| !KEPT.contains(&it.as_str())) {
+            changes.entry(name.clone()).or_default();
+        }
+        // Otherwise declaring one of the queue's own topics would reset what the queue needs.
+        let letters =
+            changes.get(DEAD_LETTER_TOPIC).map_or(own.get(DEAD_LETTER_TOPIC), Option::as_ref);
+        for WantedTopic { name, configs, .. } in declared {
+            configs.extend(
+                letters
+                    .filter(|it| *it == name)
+                    .map(|_| (DEAD_LETTER_ENABLE.into(), "true".into())),
+            );
+            configs.extend(
+                topics
+                    .iter()
+                    .find(|it| delay_topic(it) == *name)
+                    .map(|it| (TARGET.into(), it.clone())),
+            );
+        }
+        changes.retain(|name, to| own.get(name) != to.as_ref());
+        topics.retain(|name| offsets.keys().all(|it| *it.topic != **name));
+        let mut diff =
+            vec![format!("{} queue {group}", if offsets.is_empty() { '+' } else { '~' })];
+        diff.extend(topics.iter().map(|it| format!("    + topic {it}")));
+        diff.extend(
+            changes
+                .iter()
+                .map(|(name, to)| format!("    {}", line(name, own.get(name), to.as_ref()))),
+        );
+        if diff.len() > 1 {
+            let error = config::alter(admin, group, changes, true).await.err();
+            self.add(diff, Work::Queue(queue), error);
+        }
+        Ok(())
+    }
+
+    async fn add_quotas(
+        &mut self,
+        admin: &Admin,
+        wanted: BTreeMap<(QuotaEntity, String), f64>,
+        prunes: bool,
+    ) -> Result<(), Failure> {
+        let mut found = BTreeMap::new();
+        for (entity, values) in admin.quotas().await? {
+            found.extend(values.into_iter().map(|(key, value)| ((entity.clone(), key), value)));
+        }
+        for at @ (entity, key) in
+            BTreeSet::from_iter(wanted.keys().chain(found.keys().filter(|_| prunes)))
+        {
+            let (from, to) = (found.get(at), wanted.get(at));
+            let diff = (from != to).then(|| line(&format!("quota {key} for {entity}"), from, to));
+            self.add(
+                Vec::from_iter(diff),
+                Work::Quota(entity.clone(), key.clone(), to.copied()),
+                None,
+            );
+        }
+        Ok(())
+    }
+
+    /// In this order, no client ever has access that neither the old nor the new ACLs give it.
+    fn add_acls(&mut self, found: &BTreeSet<Acl>, wanted: &BTreeSet<Acl>, prunes: bool) {
+        let mut new = Vec::from_iter(wanted.difference(found).cloned());
+        let mut old = Vec::from_iter(found.difference(wanted).filter(|_| prunes).cloned());
+        new.sort_by_key(|it| it.permission == Permission::Allow);
+        old.sort_by_key(|it| it.permission == Permission::Deny);
+        let diff = |sign, acls: &[Acl]| acls.iter().map(|it| format!("{sign} acl {it}")).collect();
+        self.add(diff('+', &new), Work::AddAcls(new), None);
+        self.add(diff('-', &old), Work::DeleteAcls(old), None);
+    }
+
+    pub(super) fn errors(&self) -> Vec<&String> {
+        self.topics
+            .iter()
+            .map(|it| &it.error)
+            .chain(self.changes.iter().map(|it| &it.error))
+            .flatten()
+            .collect()
+    }
+
+    pub(super) fn change_count(&self) -> usize {
+        let others = self.changes.iter().flat_map(|it| &it.diff).filter(|it| !it.starts_with(' '));
+        self.topics.iter().filter(|it| it.action != Action::Keep).count() + others.count()
+    }
+
+    /// Stops at the first error, since later changes may depend on earlier ones.
+    pub(super) async fn apply(&mut self, admin: &Admin) {
+        topics::apply(admin, &mut self.topics).await;
+        self.applied = self.errors().is_empty();
+        for change in &mut self.changes {
+            if self.applied {
+                change.error = change.work.run(admin).await.err().map(Failure::reason);
+                change.applied = change.error.is_none();
+                self.applied = change.applied;
+            }
+        }
+        if !self.applied {
+            complain("only some changes were made; --dry-run shows the remaining ones");
+        }
+    }
+}
+
+impl Work {
+    async fn run(&self, admin: &Admin) -> Result<(), Failure> {
+        match self {
+            Self::Replicas(topic, factor) => {
+                reassign::start(admin, &resize(admin, topic, *factor).await?).await?;
+                complain(&format!("reassigning {topic}; see synod cluster reassignments"));
+            }
+            Self::Queue(queue) => configure::set_up(admin, queue).await?,
+            Self::Quota(entity, key, value) => admin.alter_quotas(entity, &[(key, *value)]).await?,
+            Self::AddAcls(acls) => admin.create_acls(acls).await?,
+            Self::DeleteAcls(acls) => admin.delete_acls(acls).await?,
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Plan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.topics.iter().filter(|it| it.action != Action::Keep).try_for_each(|it| it.fmt(f))?;
+        self.changes
+            .iter()
+            .flat_map(|it| &it.diff)
+            .try_for_each(|it| writeln!(f, "{}", Escaped(it)))?;
+        writeln!(f, "changes: {}", self.change_count())
+    }
+}
+
+pub(super) async fn acls_if_enabled(admin: &Admin) -> Result<Vec<Acl>, Failure> {
+    match admin.acls().await {
+        Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => Ok(Vec::new()),
+        result => Ok(result?),
+    }
+}
+
+fn line<T: fmt::Display>(name: &str, from: Option<T>, to: Option<T>) -> String {
+    match (from, to) {
+        (Some(from), Some(to)) => format!("~ {name} {from} -> {to}"),
+        (None, Some(to)) => format!("+ {name} {to}"),
+        (_, None) => format!("- {name}"),
+    }
+}
