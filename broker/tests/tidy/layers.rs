@@ -90,7 +90,7 @@ const MODULES: &[(&str, &[&str])] = &[
     (
         "broker/node/replica/src/",
         &[
-            "compaction messages topic_metrics write_policy",
+            "compaction device_budget messages topic_metrics write_policy",
             "memory",
             "partition",
             "directory",

@@ -296,7 +296,9 @@ impl Summary {
     /// Restores the corrupt frame at `at` from the parity after it, if there is one.
     pub(super) fn repair(&self, file: &[u8], at: usize, seal: Seal) -> Option<Vec<u8>> {
         let bytes = file.get(at..at + self.frame_size() + BLOCK_SIZE)?;
-        parity::repair(bytes, at, |frame| Frame::parse(frame, 0, seal).is_some())
+        // Without parity, the "repair" can yield the frame that begins the next block.
+        let is_same = |it: Frame<'_>| it.summary.sequence == self.sequence;
+        parity::repair(bytes, at, |frame| Frame::parse(frame, 0, seal).is_some_and(is_same))
     }
 }
 
