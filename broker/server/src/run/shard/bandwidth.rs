@@ -17,6 +17,9 @@ const PERIOD_COUNT: u32 = 64;
 /// The baseline of the common cloud volumes.
 const OPERATIONS_PER_SECOND: u64 = 3_000;
 
+/// A segment's sync also writes its last block again, and its inode.
+const SYNC_OVERHEAD: u64 = 8 << 10;
+
 /// Shared by a broker's shards.
 #[derive(Debug, Default)]
 pub(in crate::run) struct Bandwidth {
@@ -60,7 +63,7 @@ impl Bandwidth {
             let began = Some((now, written_size));
             *self = Bandwidth { latency, began, limit, age, backoff, ..Bandwidth::default() };
         }
-        self.limit.map(|it| it / OPERATIONS_PER_SECOND / 2)
+        self.limit.map(|it| (it / OPERATIONS_PER_SECOND / 2).max(SYNC_OVERHEAD))
     }
 
     fn end_period(&mut self, took: Duration, size: u64) {
@@ -68,12 +71,13 @@ impl Bandwidth {
         let is_saturated =
             self.wal_time > took * 3 / 4 && self.is_queued(self.wal_time / self.wal_count);
         self.age = self.age.saturating_add(1);
+        // Producers that the WAL has held back must be clearly faster at once.
+        let has_failed = self.age == 1 && self.limit > Some(demand * 4 / 5);
         match self.limit {
             None if is_saturated && self.age > self.backoff => {
                 (self.limit, self.age) = (Some(demand), 0)
             }
-            Some(limit) if demand < limit || self.age >= PERIOD_COUNT => {
-                let has_failed = self.age == 1;
+            Some(limit) if has_failed || demand < limit || self.age >= PERIOD_COUNT => {
                 self.backoff =
                     if has_failed { (4 * self.backoff).clamp(1, PERIOD_COUNT) } else { 0 };
                 (self.limit, self.age) = (None, 0);
@@ -108,7 +112,7 @@ mod tests {
     #[test]
     fn wal_is_bypassed_only_while_its_syncs_would_queue_and_that_is_faster() {
         assert!(seconds_without_wal(1, 10, 100_000_000) > 980);
-        assert!(seconds_without_wal(1, 10, 50_000_000) < 20, "it is slower");
+        assert!(seconds_without_wal(1, 10, 62_000_000) < 20, "it is hardly faster");
         assert_eq!(seconds_without_wal(1, 2, 100_000_000), 0, "the device is not saturated");
         assert_eq!(seconds_without_wal(8, 10, 100_000_000), 0, "the device has a high latency");
     }
