@@ -4,8 +4,8 @@
 //! time. A step takes longer on a busy device, so the work yields more as acknowledgements slow
 //! down. Pauses are served in order, so no kind of work starves.
 
-use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 /// Time after a client's batch during which the broker counts as busy.
 const BUSY_MS: u64 = 200;
@@ -22,6 +22,7 @@ pub struct DeviceBudget {
     busy_until_ms: AtomicU64,
     /// When the steps so far are paid for.
     free_ms: AtomicU64,
+    is_slow: AtomicBool,
 }
 
 impl DeviceBudget {
@@ -31,6 +32,15 @@ impl DeviceBudget {
 
     pub fn is_busy(&self, now_ms: u64) -> bool {
         now_ms < self.busy_until_ms.load(Relaxed)
+    }
+
+    pub fn set_slow(&self, is_slow: bool) {
+        self.is_slow.store(is_slow, Relaxed);
+    }
+
+    /// Whether a consumer's read-ahead would delay acknowledgements.
+    pub fn is_contended(&self, now_ms: u64) -> bool {
+        self.is_busy(now_ms) && self.is_slow.load(Relaxed)
     }
 
     /// Accounts for a step that ends now. Returns when the next step of the same work may begin.

@@ -35,6 +35,7 @@ impl EventLoop {
         if is_of_wal {
             bandwidth.note_wal_sync(took);
         }
+        self.broker.calls().device_budget().set_slow(times.are_slow());
         let is_queued = times.recent.is_some_and(|it| bandwidth.is_queued(it));
         self.shard.set_bottleneck(match bandwidth.operation_size(Instant::now(), written_size()) {
             Some(operation_size) => Bottleneck::Bandwidth { operation_size },

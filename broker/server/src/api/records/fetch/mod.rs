@@ -320,13 +320,13 @@ async fn answer(
         None => None,
     };
     let Some(preferred) = preferred else {
-        let answer = read(&view, wanted, limits, budget).await?;
+        let answer = read(context, &view, wanted, limits, budget).await?;
         if answer.records.size() == 0 && !is_directed(&answer) {
             *checked = Checked::by(&view, round);
         }
         return Ok(answer);
     };
-    let mut answer = read(&view, wanted, limits, ResponseBudget::default()).await?;
+    let mut answer = read(context, &view, wanted, limits, ResponseBudget::default()).await?;
     if !is_directed(&answer) {
         answer.preferred_read_replica = preferred.as_wire();
     }
@@ -350,6 +350,7 @@ fn without_records(view: &PartitionView, wanted: &Wanted, isolated: bool) -> (Pa
 
 /// Reads one partition from the local replica.
 async fn read(
+    context: &Context,
     view: &PartitionView,
     wanted: &Wanted,
     limits: &Limits<'_>,
@@ -374,6 +375,7 @@ async fn read(
     }
     match tiers::read(
         &view.reader(),
+        context.broker().calls().device_budget(),
         (from, end),
         ResponseBudget { size, ..budget },
         limits.isolated?,

@@ -3,9 +3,11 @@
 use std::task::Poll;
 
 use synod_log::{AbortedTransaction, LogError, LogView, Slice};
+use synod_node::device_budget::DeviceBudget;
 use synod_node::partition::{LogReader, RemoteSlice, Seek};
 
 use super::batches;
+use crate::clock;
 use crate::limits::COLD_READ_AHEAD;
 
 /// Batches from the object store are copies, so a response that has this many bytes gets no more.
@@ -27,6 +29,7 @@ pub(super) struct ResponseBudget {
 /// against the size nor as the one batch that may exceed it.
 pub(super) async fn read(
     log: &LogReader,
+    device: &DeviceBudget,
     (mut from, end): (u64, u64),
     ResponseBudget { size, first, used }: ResponseBudget,
     is_isolated: bool,
@@ -45,7 +48,7 @@ pub(super) async fn read(
             let local = log.local();
             let slice = match local.is_resident(from, size) {
                 true => local.read(from, size, first, end),
-                false => read_cold(local, from, size, first, end).await,
+                false => read_cold(local, device, from, size, first, end).await,
             };
             let isolated = slice.as_ref().ok().filter(|_| is_isolated);
             let aborted =
@@ -68,16 +71,21 @@ pub(super) async fn read(
 /// Reads records that are not in the page cache, on a blocking thread.
 async fn read_cold(
     log: &LogView,
+    device: &DeviceBudget,
     from: u64,
     size: usize,
     first: bool,
     end: u64,
 ) -> Result<Slice, LogError> {
-    let cold = log.clone();
+    let (cold, is_contended) = (log.clone(), device.is_contended(clock::now().mono_ms));
     let read = move || {
-        // A consumer of old records will request the following ones next, so prefetch them.
-        cold.prefetch(from, size + COLD_READ_AHEAD);
-        cold.load(from, size);
+        if is_contended {
+            cold.load_in_background(from, size);
+        } else {
+            // A consumer of old records will request the following ones next, so prefetch them.
+            cold.prefetch(from, size + COLD_READ_AHEAD);
+            cold.load(from, size);
+        }
         cold.read(from, size, first, end)
     };
     // If the task fails, either the broker is stopping or repeating the read here exposes the
