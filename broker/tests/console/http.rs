@@ -43,25 +43,29 @@ impl Http {
 
     /// Starts a GET whose response stays open, and waits for its status.
     pub(super) fn open(&self, target: &str) -> Streamed {
-        let mut streamed = Streamed(BufReader::new(self.request("GET", target, "")));
+        let mut streamed = Streamed(BufReader::new(self.request("GET", target, b"")));
         assert!(streamed.line_with("HTTP/").ends_with("200 OK"), "{target}");
         streamed
     }
 
     /// Uses HTTP/1.0, so that the body is not chunked and ends with the connection.
-    fn request(&self, method: &str, target: &str, body: &str) -> TcpStream {
+    fn request(&self, method: &str, target: &str, body: &[u8]) -> TcpStream {
         let (Http { address, headers }, length) = (self, body.len());
         let mut stream = TcpStream::connect(address).expect("the HTTP port is open");
         stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
         let request = format!(
             "{method} {target} HTTP/1.0\r\nhost: {address}\r\n{headers}\
-             content-length: {length}\r\n\r\n{body}"
+             content-length: {length}\r\n\r\n"
         );
-        stream.write_all(request.as_bytes()).expect("the request is sent");
+        stream.write_all(&[request.as_bytes(), body].concat()).expect("the request is sent");
         stream
     }
 
     pub(super) fn send(&self, method: &str, target: &str, body: &str) -> Reply {
+        self.send_bytes(method, target, body.as_bytes())
+    }
+
+    pub(super) fn send_bytes(&self, method: &str, target: &str, body: &[u8]) -> Reply {
         let mut text = String::new();
         self.request(method, target, body).read_to_string(&mut text).expect("a response in UTF-8");
         let (head, body) = text.split_once("\r\n\r\n").expect("a complete head");

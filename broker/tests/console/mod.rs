@@ -4,6 +4,7 @@ mod access;
 mod api;
 mod browser;
 mod contract;
+mod daily;
 mod http;
 mod jobs;
 mod operations;

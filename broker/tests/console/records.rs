@@ -198,3 +198,41 @@ fn open_transactions_are_hidden(http: &Http, broker: &Broker) {
         assert_eq!(json(&read("&isolation=read-uncommitted").body)["value"], "open");
     });
 }
+
+#[test]
+fn bodies_are_stored_as_they_were_meant_or_rejected_with_the_cause() {
+    const LINES: &str = "{\"value\":\"a\"}\r\n{\"value\":\"é\"}\r\n";
+    const OBJECT: &str = r#"{"n":12345678901234567890.10,"base64":"aGk="}"#;
+    let broker = Broker::start_with(&ARGS);
+    let http = Http::new(broker.http()).with("content-type", "application/json");
+    let utf16 = |text: &str| Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+    let cases: [(&str, Vec<u8>, Result<&str, &str>); 12] = [
+        ("", utf16(&format!("\u{feff}{LINES}")), Ok("a|é")),
+        ("", utf16(LINES), Err("without a byte order mark")),
+        ("", format!("# a\n\n{LINES}").into(), Err("line 3: it is a record")),
+        ("", "Orders\n{\n\"value\": 1\n}".into(), Err("line 2: it begins an object")),
+        ("", format!("{{\"value\": {OBJECT}}}").into(), Ok(OBJECT)),
+        ("", "\n{\n \"value\": [ \"aGk=\" ]\n}\n{\n \"value\": 3\n}".into(), Ok("[\"aGk=\"]|3")),
+        ("", "{\n \"id\": 1\n}".into(), Err("format=value")),
+        ("", "{\"id\":1}\n{\"value\":2}".into(), Ok("{\"id\":1}|{\"value\":2}")),
+        ("lines", "#\n{\"value\":2}".into(), Ok("#|{\"value\":2}")),
+        ("value", LINES.into(), Ok(LINES)),
+        ("records", "a".into(), Err("line 1")),
+        ("csv", "a".into(), Err("records, lines or value")),
+    ];
+    for (index, (format, body, expected)) in cases.into_iter().enumerate() {
+        let target = format!("/api/v1/topics/t{index}/records");
+        let (reply, stored) = (
+            http.send_bytes("POST", &format!("{target}?format={format}"), &body),
+            http.get(&target),
+        );
+        let values =
+            stored.body.lines().map(|it| json(it)["value"].as_str().expect("text").to_owned());
+        match expected {
+            Ok(expected) => assert_eq!(Vec::from_iter(values).join("|"), expected, "{reply:?}"),
+            Err(cause) => assert!(reply.body.contains(cause) && stored.status == 404, "{reply:?}"),
+        }
+    }
+    let created = http.send("PUT", "/api/v1/topics/marked", "\u{feff}{\"partitions\": 2}");
+    assert_eq!(created.status, 200, "{created:?}");
+}

@@ -11,6 +11,8 @@ use super::pages::Browser;
 use super::records::produce;
 use super::scene::{ARGS, synod};
 use super::topics::results;
+use crate::interop::install;
+use crate::security::site::Site;
 use crate::support::broker::Broker;
 use crate::support::cli::{json, refused, run};
 
@@ -49,6 +51,7 @@ fn start_registry() -> String {
                     (401, json!({}))
                 }
                 Some(body) => (200, body),
+                None if head[0].contains("/ids/7 ") => (403, json!({})),
                 None => (404, json!({"error_code": 40403})),
             };
             // The client may have gone.
@@ -122,4 +125,26 @@ fn registry_password_is_read_from_a_file() {
     assert_eq!(run(&broker, &consume).stdout, b"[1]\n");
     std::fs::write(&file, "me\nsecret\n").expect("it is written");
     assert!(refused(&broker, &consume).1.contains("expected a single line"));
+}
+
+#[test]
+fn denied_schema_does_not_affect_other_topics() {
+    let setting =
+        format!("--set=console.registry_url=http://me:secret@{}/prefix", start_registry());
+    let broker = Broker::start_with(&[&setting]);
+    let http = Http::new(broker.http());
+    for (topic, id, expected) in [("denied", 7, "status 403"), ("other", 3, r#""value":"[12]""#)] {
+        produce(&http, topic, [json!({"value": framed(id, b"[12]")})]);
+        let reply = http.get(&format!("/api/v1/topics/{topic}/records?value_decoder=schema"));
+        assert!(reply.body.contains(expected), "{reply:?}");
+    }
+}
+
+#[test]
+#[ignore = "interop: needs confluent-kafka's serializers"]
+fn records_of_confluent_serializers_are_decoded() {
+    let (site, broker, packages) =
+        (Site::new(), Broker::start(), install::python("serializers.txt"));
+    site.write("check.py", include_str!("serializers.py"));
+    site.run(&format!("PYTHONPATH='{}' python3 check.py {}", packages.display(), broker.kafka()));
 }

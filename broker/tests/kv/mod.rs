@@ -83,7 +83,7 @@ fn shell(site: &Site, broker: &Broker, script: &str) -> String {
 }
 
 /// As [`shell`]. What stands behind `   # ` in the lines has to be printed, in that order.
-fn transcript(site: &Site, broker: &Broker, script: &str) {
+pub(crate) fn transcript(site: &Site, broker: &Broker, script: &str) {
     let printed = shell(site, broker, script);
     let mut rest = printed.as_str();
     for (line, expected) in script.lines().filter_map(|line| line.split_once("   # ")) {

@@ -62,7 +62,7 @@ macro_rules! structs {
         }
 
         // Inlined functions are compiled only where they are used. A broker needs one direction of
-        // each message, and a `release` build optimizes only the frequent ones.
+        // each message.
         impl $crate::field::Field for $name {
             #[inline]
             fn min_size(version: $crate::field::Version) -> usize {
@@ -251,7 +251,13 @@ macro_rules! api {
     };
 }
 
-pub(crate) use {api, default_of, in_body, in_tags, shown, structs, throttle_methods};
+pub(crate) use api;
+pub(crate) use default_of;
+pub(crate) use in_body;
+pub(crate) use in_tags;
+pub(crate) use shown;
+pub(crate) use structs;
+pub(crate) use throttle_methods;
 
 /// Versions in which a field may be null.
 pub(crate) trait Versions {

@@ -5,15 +5,10 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import http from "node:http";
-import { createRequire } from "node:module";
+import { browser, click, dialog, failures, follow, HOSTILE, page, see, setup, submit } from "./page.mjs";
 
-const { chromium } = createRequire(import.meta.url)("playwright-core");
-const setup = JSON.parse(process.argv[2]);
-
-const HOSTILE = `<img class=injected src=x onerror=alert(1)></script>"'&amp;/../?#`;
 const PREFIX = "/behind/a/proxy";
 const VALUE = `{"id":12345678901234567890123,"note":${JSON.stringify(HOSTILE)}}`;
-const failures = [];
 
 function synod(words, input = "") {
   const env = { SYNOD_BROKERS: setup.kafka, SYNOD_PROFILES: "/dev/null" };
@@ -35,43 +30,6 @@ const proxy = http.createServer((request, response) => {
 });
 await once(proxy.listen(0, "127.0.0.1"), "listening");
 const root = `http://127.0.0.1:${proxy.address().port}${PREFIX}/console`;
-
-const browser = await chromium.launch({
-  executablePath: setup.chromium,
-  args: [
-    "--disable-gpu",
-    "--disable-quic",
-    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
-  ],
-});
-const page = await browser.newPage();
-page.setDefaultTimeout(60_000);
-page.on("pageerror", (error) => failures.push(`${page.url()}: ${error}`));
-page.on("dialog", () => failures.push(`${page.url()}: a script opened a dialog`));
-page.on("console", (message) => {
-  if (message.text().includes("Content Security Policy")) failures.push(message.text());
-});
-
-/** Waits for a text, and checks that hostile text has not become markup. */
-async function see(text, selector = "main") {
-  await page.locator(selector).filter({ hasText: text }).first().waitFor();
-  assert.equal(await page.locator(".injected").count(), 0, page.url());
-}
-
-const click = (name) => page.getByRole("button", { name, exact: true }).click();
-const follow = (name) => page.getByRole("link", { name, exact: true }).first().click();
-
-async function submit(scope, fields, button) {
-  for (const [name, value] of Object.entries(fields)) {
-    await page.locator(`${scope} [name=${name}]`).fill(value);
-  }
-  await page.locator(scope).getByRole("button", { name: button, exact: true }).click();
-}
-
-async function dialog(title, fields, button) {
-  await click(title);
-  await submit(":popover-open", fields, button);
-}
 
 async function logInThroughASharedLink() {
   for (const user of ["admin", HOSTILE]) {
@@ -121,6 +79,52 @@ async function resetAGroup() {
   await click("Reset offsets");
   await see("Reset offsets: done");
   assert.equal(lag(), 5);
+}
+
+async function workWithATopic() {
+  const filler = Array.from({ length: 100 }, (_, index) => index);
+  synod(["produce", "orders"], `{"filler":[${filler}],${JSON.stringify(HOSTILE)}:"M\\u00fcller"}\n`);
+  await page.goto(`${root}/topic?name=orders`);
+  await see(/Records\s*6/, "#topic-summary");
+  await page.locator("[name=contains]").pressSequentially("Müller");
+  await see("Müller", ".records mark");
+  assert.equal(await page.locator(":focus").inputValue(), "Müller");
+  await page.locator("[data-expand]").click();
+  await see(JSON.stringify(HOSTILE), ".json .key");
+  assert.ok(await page.locator(".json").evaluate((it) => it.scrollTop > 0), "the match is in view");
+  await page.locator(".json summary", { hasText: "filler" }).click();
+  await page.locator(".json .literal").first().waitFor({ state: "hidden" });
+  await follow("Consumers");
+  await see(HOSTILE, "#consumers");
+  await page.goto(`${root}/topic-acls?name=orders`);
+  await see(HOSTILE, "tbody");
+  await follow("Topics");
+  await dialog("Create topic", { name: HOSTILE }, "Create");
+  await see("onerror", ":popover-open [role=alert]");
+  assert.equal(await page.inputValue(":popover-open [name=name]"), HOSTILE);
+  await page.goto(`${root}/settings`);
+  await page.locator("[name=q]").fill(HOSTILE);
+  await see("No matches");
+  synod(["queue", "create", `q${HOSTILE}`, "--topic", "jobs", "--no-dead-letters"]);
+  synod(["produce", "jobs", "--json"], JSON.stringify({ value: "", timestamp: Date.now() - 1e6 }));
+  await follow("Overview");
+  await see(`${HOSTILE}: 1 job waiting`, "#attention");
+}
+
+async function nothingIsOffTheScreen() {
+  const links = ["./", "topic?name=orders", "groups", "queues", "connections", "settings", "broker?id=1"];
+  for (const width of [390, 1440]) {
+    await page.setViewportSize({ width, height: 900 });
+    for (const link of links) {
+      await page.goto(`${root}/${link}`);
+      if (width === 390) await click("Menu");
+      await see("HTTP API", ".sidebar a");
+      await see("", "td");
+      const outside = (all) => all.filter((it) => it.getBoundingClientRect().right > innerWidth).map((it) => it.outerHTML);
+      assert.deepEqual(await page.locator("td, nav a, .button").evaluateAll(outside), [], link);
+    }
+  }
+  await follow("Overview");
 }
 
 async function visitEverySection() {
@@ -191,6 +195,8 @@ try {
   await createProduceAndFind();
   await resetAGroup();
   await visitEverySection();
+  await workWithATopic();
+  await nothingIsOffTheScreen();
   const killed = await watchAFailover();
   await logInAsAUserWithOneTopic();
   await loseTheMajority(killed);

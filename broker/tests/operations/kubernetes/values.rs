@@ -41,12 +41,18 @@ fn settings(manifests: &str) -> Config {
 fn valid_values_lint_and_render_settings_that_the_broker_accepts() {
     let node_port = "{replicas: 1, external: {type: NodePort, addresses: ['[::1]:31000']}}";
     let backups = "{objectStore: {url: 's3://a/b', secretName: keys}, backup: {interval: 1h}}";
+    let extra = "{extraVolumes: [{name: v, emptyDir: {}}], extraEnv: [{name: E, value: e}],
+        extraVolumeMounts: [{name: v, mountPath: /v}]}";
     for (version, values, present, absent) in [
         ("1.28.0", "{}", "kind: ClusterRole", "topology.kubernetes.io/zone']"),
         ("v1.35.1-eks-1", "{}", "labels['topology.kubernetes.io/zone']", "kind: ClusterRole"),
         ("1.35.0", "rack: {label: example.com/shelf}", "kind: ClusterRole", "kubernetes.io/zone"),
         ("1.34.0", "rack: {source: none}", "command: [synod, serve]", "SYNOD_RACK"),
         ("1.34.0", backups, "secretName: keys", "credentials_source"),
+        ("1.34.0", extra, "- mountPath: /v\n", "2379"),
+        ("1.34.0", extra, "- name: E\n", "HTTPS"),
+        ("1.34.0", "kv: {enabled: true}", "port: 2379, targetPort: kv", "HTTPS"),
+        ("1.34.0", "{http: {tls: true}, tls: {secretName: a}}", "scheme: HTTPS}", "port: http}"),
         ("1.34.0", "replicas: 2", "--join=1@synod-1.", ",1@synod-1."),
         ("1.34.0", "replicas: 9", ",2@synod-2.", "3@"),
         ("1.34.0", node_port, "nodePort: 31000", "LoadBalancer"),
@@ -83,6 +89,7 @@ fn config_values_of_every_type_reach_the_broker() {
 fn invalid_values_are_rejected_by_name() {
     for (values, expected) in [
         ("replica: 3", "'replica' not allowed"),
+        ("http: {tls: true}", "needs tls.secretName"),
         ("replicas: 0", "/replicas"),
         ("replicas: three", "/replicas"),
         ("initialBrokers: 2", "/initialBrokers"),

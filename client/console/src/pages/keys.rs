@@ -66,7 +66,10 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     });
     let empty = ui::empty(
         if prefix.is_empty() { "No keys" } else { "No keys with this prefix" },
-        html! { p { "Write one here, with an etcd client, or so:" } (ui::example(&request, "synod kv put KEY VALUE")) },
+        html! {
+            p { "Write one here, with an etcd client, or so:" }
+            (ui::example(&request, "synod kv put KEY VALUE"))
+        },
     );
     let columns = ["Key", "#Version", "#Created at revision", "#Modified at revision", "Lease"];
     let total = Some(view.report.count);

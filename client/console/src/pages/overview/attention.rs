@@ -82,8 +82,8 @@ async fn disks(admin: &Admin) -> Vec<Finding> {
 
 fn disk_problem(activity: Activity) -> Option<String> {
     let space = activity.disk_free_bytes.zip(activity.disk_bytes).filter(|it| it.0 < it.1 / 10);
-    let shortage = |(free, all)| format!("only {} of {} are free", bytes(free), bytes(all));
-    activity.disk_fault.or(space.map(shortage))
+    let describe = |(free, all)| format!("only {} of {} are free", bytes(free), bytes(all));
+    activity.disk_fault.or(space.map(describe))
 }
 
 fn backup_problem(status: &ArchiveStatus, now_ms: i64) -> Option<String> {

@@ -117,7 +117,7 @@ pub(super) fn block(bytes: &[u8], as_hex: bool, search: &Filter) -> (Markup, &'s
     (markup, form)
 }
 
-/// Indented JSON in colors. Its objects and arrays can be folded.
+/// Indented JSON in colors. Its objects and arrays can be collapsed.
 fn tree(json: &str, search: &Filter) -> Markup {
     let mut markup = String::new();
     for line in json.lines() {

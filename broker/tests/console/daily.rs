@@ -1,0 +1,136 @@
+//! A topic's summary and tabs, the settings, and what the overview says needs attention.
+
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::http::{Http, encoded};
+use super::pages::{Browser, ESCAPED, HOSTILE};
+use super::records::produce;
+use super::scene::{ARGS, eventually, open_transaction, reject_one, synod};
+use super::topics::results;
+use crate::client::block_on;
+use crate::support::broker::Broker;
+use crate::support::cli::{command_at, printed};
+use crate::support::cluster::start_three;
+
+fn start() -> (Broker, Browser) {
+    let broker = Broker::start_with(&ARGS);
+    let browser = Browser(Http::new(broker.http()));
+    (broker, browser)
+}
+
+#[test]
+fn topic_shows_its_figures_consumers_and_acls_and_can_be_emptied() {
+    let (broker, browser) = start();
+    synod(
+        &broker,
+        &[
+            "topic",
+            "create",
+            "t",
+            "--config=cleanup.policy=compact,delete",
+            "--config=retention.ms=-1",
+        ],
+    );
+    produce(
+        &browser.0,
+        "t",
+        [json!({"key": "a", "value": "", "timestamp": 1}), json!({"key": "b", "value": ""})],
+    );
+    synod(&broker, &["group", "reset", HOSTILE, "--topic=t", "--to-earliest"]);
+    synod(&broker, &["queue", "create", "q", "--topic=t"]);
+    synod(&broker, &["queue", "create", "unrelated"]);
+    synod(&broker, &["acl", "allow", "ann", "--producer", "--topic=*"]);
+    synod(&broker, &["acl", "allow", "unrelated", "--producer", "--topic=u"]);
+    browser
+        .open("topic-summary?name=t")
+        .has(&["compacted", "Records ≤ 2 In the last minute 1 Retention Unlimited"]);
+    assert_eq!(
+        synod(&broker, &["topic", "describe", "t.delayed"])[0]["features"],
+        json!(["scheduled"])
+    );
+    let consumers = browser.open("topic-consumers?name=t&loaded=1");
+    assert!(
+        !consumers
+            .has(&[ESCAPED, "Consumer group No members 2", "q Queue No members 2"])
+            .shows("unrelated")
+    );
+    assert!(!browser.open("topic-acls?name=t").has(&["User:ann"]).shows("unrelated"));
+    browser.open("topic-settings?name=t&q=gzip.level").has(&["Default Ignored The leader"]);
+    assert_eq!(browser.0.get("/console/group?id=q").header("location"), Some("queue?id=q"));
+    browser.open("queue?id=q").has(&["No workers connected"]);
+    browser
+        .open("attention")
+        .has(&[&format!("{ESCAPED} : 2 records and"), "queue q : 2 jobs waiting"]);
+
+    let command = format!("synod topic trim t --offset end --brokers {}", broker.kafka());
+    browser.confirm(&browser.open("topic?name=t"), "topic-empty", &[], &command);
+    browser.open("topic-summary?name=t").has(&["Records ≤ 0"]);
+}
+
+#[test]
+fn dead_letters_need_attention_until_they_are_redriven() {
+    let (broker, browser) = start();
+    synod(&broker, &["queue", "create", "jobs", "--partitions=1"]);
+    produce(&browser.0, "jobs", [json!({"value": "a"})]);
+    let _worker = reject_one(&broker, "jobs", "jobs");
+    browser.open("attention").has(&["Dead letters queue jobs"]);
+    synod(&broker, &["queue", "redrive", "jobs"]);
+    assert!(!browser.open("attention").shows("Dead letters"));
+}
+
+#[test]
+fn cluster_setting_is_changed_and_shown_on_a_broker() {
+    let (_broker, browser) = start();
+    let (page, form) = (browser.open("settings"), "settings?&amp;setting=log.retention.ms");
+    let page = browser.confirm(&page, form, &[("value", "9d")], "synod cluster config set");
+    browser.open("broker?id=1&settings=true").has(&["Controller", "777600000 (9 d) Cluster"]);
+    assert!(!browser.confirm(&page, form, &[], "config unset").shows("(9 d)"));
+    assert_eq!(browser.0.get(&format!("/console/broker?id={}", encoded(HOSTILE))).status, 404);
+}
+
+#[test]
+fn open_and_aborted_records_are_marked_and_their_command_prints_them() {
+    let (broker, browser) = start();
+    produce(&browser.0, "t", [json!({"value": "before", "partition": 0})]);
+    let _producer = block_on(open_transaction(&broker, "id", "t"));
+    produce(&browser.0, "t", [json!({"value": "after", "partition": 0})]);
+    let page = || browser.open("record?name=t&partition=0&offset=1");
+    page().has(&["an open transaction"]);
+    synod(&broker, &["transaction", "abort", "id"]);
+    eventually(|| page().shows("Aborted"));
+    let command =
+        "consume t --partition 0 --offset 1 --count 1 --json --isolation read-uncommitted";
+    page().has(&[command]);
+    assert!(printed(&broker, &Vec::from_iter(command.split(' '))).contains("\"open\""));
+    results(&browser, "topic?name=t&isolation=read-uncommitted").has(&[
+        "null before",
+        "Aborted open",
+        "null after",
+    ]);
+}
+
+#[test]
+fn transactions_are_listed_without_one_broker_and_pages_name_a_lost_majority() {
+    let (brokers, _directory) = start_three(&["--shards=1"], Duration::from_secs(60));
+    let run = |line: &str| {
+        let output = command_at(&brokers.kafka(1).to_string(), &Vec::from_iter(line.split(' ')))
+            .output()
+            .expect("it runs");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    };
+    run("queue create jobs");
+    run("bench transactions --seconds 1");
+    let count = run("transaction list").lines().count();
+    brokers.kill(3);
+    assert!(count > 1 && run("transaction list").lines().count() == count);
+    brokers.kill(2);
+    let http = Http::new(&brokers.http(1).to_string());
+    for page in ["groups", "queues", "transactions"] {
+        eventually(|| {
+            http.get(&format!("/console/{page}")).body.contains("cannot reach a majority")
+        });
+    }
+}
