@@ -1,6 +1,6 @@
 # A cluster as it is usually written for apache/kafka. Only the image differs.
 x-broker: &broker
-  image: synod:0.2.0
+  image: synod:0.3.0
 
 x-environment: &environment
   CLUSTER_ID: 4L6g3nShT-eMCtK--X86sw
@@ -34,7 +34,6 @@ services:
       <<: *environment
       KAFKA_NODE_ID: 2
       KAFKA_ADVERTISED_LISTENERS: INTERNAL://kafka-2:19092,EXTERNAL://localhost:39092
-      KAFKA_LOG_DIRS: /var/lib/kafka/data
     volumes: [data:/var/lib/kafka/data]
     healthcheck:
       test: /opt/kafka/bin/kafka-broker-api-versions.sh --bootstrap-server localhost:19092
