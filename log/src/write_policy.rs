@@ -41,8 +41,8 @@ const BACKLOG: usize = 16;
 /// Number of synced logs at which their marks are journaled even though the run has not ended.
 pub(crate) const MARK_GROUP: usize = 16;
 
-/// Maximum number of syncs in flight for one log.
-pub(crate) const MOST_SYNCS: usize = 4;
+/// Maximum number of syncs in flight for one file: one for each request of a Java producer.
+pub(crate) const MOST_SYNCS: usize = 5;
 
 /// Ticks after which a huge page that got no frame is given back to the system. To get a new one
 /// can take the shard a millisecond or more.
