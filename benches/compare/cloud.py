@@ -21,8 +21,17 @@ from typing import Any
 
 import machine
 import serve
-from java_client import HERE, Case, Client, System, kafka_jars, named_binary, progress, systems
-from java_client import start_cluster
+from java_client import (
+    HERE,
+    Case,
+    Client,
+    System,
+    kafka_jars,
+    named_binary,
+    progress,
+    start_cluster,
+    systems,
+)
 from volume import Limits, Volume, run, start_hardware
 
 ONE_WAY_US = 500
@@ -65,7 +74,10 @@ class Zones:
         return [binary, *line.split(), "--http-listen=127.0.0.1:0", "--data-dir", self.data[node]]
 
     def kafka(self, node: int) -> list[Any]:
-        path, listeners = self.cluster.directory / str(node), f"CLIENTS://{self.clients[node]},PEERS"
+        path, listeners = (
+            self.cluster.directory / str(node),
+            f"CLIENTS://{self.clients[node]},PEERS",
+        )
         voters = ",".join(f"{id}@{it}" for id, it in enumerate(self.voters))
         path.write_text(
             f"{KAFKA_SETTINGS}node.id={node}\nlog.dirs={self.data[node]}\n"
@@ -106,7 +118,9 @@ class Comparison:
     def prepare(self, zones: Zones, case: Case, ramp_up: float, seconds: float) -> None:
         options = asdict(case) | {"bootstrap": zones.cluster.bootstrap, "replicas": 3}
         options |= {"topic": time.monotonic_ns(), "ramp_up": ramp_up, "seconds": seconds}
-        self.client.call(zones.system, "prepare " + " ".join(f"{k}={v}" for k, v in options.items()))
+        self.client.call(
+            zones.system, "prepare " + " ".join(f"{k}={v}" for k, v in options.items())
+        )
 
     def load(self, zones: Zones, ramp_up: float, seconds: float) -> dict[str, Any]:
         with ThreadPoolExecutor() as pool:
@@ -114,7 +128,9 @@ class Comparison:
             time.sleep(ramp_up)
             before, cpu = zones.counters(), machine.read(HERE)
             time.sleep(seconds)
-            took, size, count, dirty = (a - b for a, b in zip(zones.counters(), before, strict=True))
+            took, size, count, dirty = (
+                a - b for a, b in zip(zones.counters(), before, strict=True)
+            )
             shares = machine.between(cpu, machine.read(HERE))
             figures: dict[str, Any] = load.result()
         self.client.call(zones.system, "delete")

@@ -16,7 +16,13 @@ SOURCES = Path(__file__).parent / "image"
 USER = 65532
 DATA_DIRECTORY = "var/lib/synod"
 # A new volume gets the owner of its mount point. Compose files for Kafka mount the others.
-USER_DIRECTORIES = (DATA_DIRECTORY, "var/lib/kafka/data", "bitnami/kafka", "bitnami/kafka/data", "kafka")
+USER_DIRECTORIES = (
+    DATA_DIRECTORY,
+    "var/lib/kafka/data",
+    "bitnami/kafka",
+    "bitnami/kafka/data",
+    "kafka",
+)
 
 # The Debian packages that the files come from, and the programs and libraries that are taken.
 PACKAGES = {

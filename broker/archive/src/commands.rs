@@ -95,7 +95,7 @@ async fn check(archive: &Archive) -> Result<Vec<Fault>> {
 fn new_topic_id(archive: &Archive) -> TopicId {
     let random = u128::from_be_bytes(archive.calls.incarnation().0).reverse_bits();
     loop {
-        let step = u128::from(archive.next_number()).wrapping_mul(u128::MAX / 7 | 1);
+        let step = u128::from(archive.next_number()).wrapping_mul((u128::MAX / 7) | 1);
         if let Some(id) = TopicId::new(random.wrapping_add(step).to_be_bytes()) {
             return id;
         }

@@ -15,7 +15,7 @@ use super::error::{nearest, quoted};
 use super::kafka::{self, Entry, Outcome, Status, UNRESOLVED, environment};
 use super::listeners::{self, LISTS, Listeners};
 use super::secrets::redacted;
-use super::settings::{self, GROUP_DEFAULTS, TOPIC_DEFAULTS};
+use super::settings::{GROUP_DEFAULTS, TOPIC_DEFAULTS};
 use super::{ByteSize, Config, ConfigError, HostPort, Problem, aliases, settings};
 
 /// Where a setting's value was written.

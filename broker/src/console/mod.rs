@@ -9,7 +9,7 @@ use std::time::Duration;
 use http_body_util::BodyExt;
 use synod_client::ClientConfig;
 use synod_client::cli::records::Registry;
-use synod_client::security::{Mechanism, Tls};
+use synod_client::security::Mechanism;
 use synod_console::{Console, PasswordVersions, Settings};
 use synod_node::config::{ClientAuth, Config, ListenerConfig};
 use synod_server::gateway::Service;

@@ -113,21 +113,21 @@ fn open_and_aborted_records_are_marked_and_their_command_prints_them() {
 
 #[test]
 fn transactions_are_listed_without_one_broker_and_pages_name_a_lost_majority() {
-    let (brokers, _directory) = start_three(&["--shards=1"], Duration::from_secs(60));
+    let (mut brokers, _directory) = start_three(&["--shards=1"], Duration::from_secs(60));
+    let address = brokers.kafka(1).to_string();
     let run = |line: &str| {
-        let output = command_at(&brokers.kafka(1).to_string(), &Vec::from_iter(line.split(' ')))
-            .output()
-            .expect("it runs");
+        let output =
+            command_at(&address, &Vec::from_iter(line.split(' '))).output().expect("it runs");
         assert!(output.status.success(), "{output:?}");
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
     run("queue create jobs");
-    run("bench transactions --seconds 1");
+    run("bench transactions --seconds 1 --warmup 0");
     let count = run("transaction list").lines().count();
     brokers.kill(3);
     assert!(count > 1 && run("transaction list").lines().count() == count);
     brokers.kill(2);
-    let http = Http::new(&brokers.http(1).to_string());
+    let http = Http::new(brokers.http(1).expect("an address"));
     for page in ["groups", "queues", "transactions"] {
         eventually(|| {
             http.get(&format!("/console/{page}")).body.contains("cannot reach a majority")

@@ -14,7 +14,11 @@ from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
-from confluent_kafka.serialization import DoubleSerializer, IntegerSerializer, SerializationContext
+from confluent_kafka.serialization import (
+    DoubleSerializer,
+    IntegerSerializer,
+    SerializationContext,
+)
 
 PROTOS = {
     "money": 'syntax = "proto3"; message Money { int64 cents = 1; }',
@@ -62,7 +66,9 @@ producer = Producer({"bootstrap.servers": sys.argv[1]})
 
 def decoded(topic, serializer, items, *flags):
     for item in items:
-        producer.produce(topic, key=serializer(item, SerializationContext(topic, "key")), partition=0)
+        producer.produce(
+            topic, key=serializer(item, SerializationContext(topic, "key")), partition=0
+        )
     assert producer.flush(60) == 0
     line = ["synod", "consume", topic, "-eJ", "-b", sys.argv[1], "--schema-registry", url, *flags]
     result = subprocess.run(line, capture_output=True, check=True)

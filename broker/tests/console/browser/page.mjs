@@ -45,4 +45,3 @@ export async function dialog(title, fields, button) {
   await click(title);
   await submit(":popover-open", fields, button);
 }
-

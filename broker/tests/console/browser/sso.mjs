@@ -32,10 +32,14 @@ let groups = ["billing", HOSTILE];
 let lifetime = 600;
 let forge;
 const provider = new Provider(issuer, {
-  clients: [{
-    client_id: "console", client_secret: SECRET, redirect_uris: [`${root}/console/oidc-callback`],
-    grant_types: ["authorization_code", "refresh_token"],
-  }],
+  clients: [
+    {
+      client_id: "console",
+      client_secret: SECRET,
+      redirect_uris: [`${root}/console/oidc-callback`],
+      grant_types: ["authorization_code", "refresh_token"],
+    },
+  ],
   jwks: { keys: [key.export({ format: "jwk" })] },
   claims: { openid: ["sub", "groups"] },
   pkce: { required: () => true },
@@ -53,7 +57,10 @@ server.on("request", provider.callback());
 
 function token(claims, signer = key) {
   const iat = Math.floor(Date.now() / 1000);
-  const parts = [{ alg: "RS256" }, { iss: issuer, aud: "console", sub: "ann", iat, exp: iat + 600, ...claims }];
+  const parts = [
+    { alg: "RS256" },
+    { iss: issuer, aud: "console", sub: "ann", iat, exp: iat + 600, ...claims },
+  ];
   const signed = parts.map((it) => Buffer.from(JSON.stringify(it)).toString("base64url")).join(".");
   return `${signed}.${sign("sha256", Buffer.from(signed), signer).toString("base64url")}`;
 }
@@ -65,16 +72,25 @@ async function api(bearer, method, path, body) {
 
 async function useTheApi() {
   const admin = token({ groups: ["admins"] });
-  for (const name of ["invoices", "salaries"]) assert.equal(await api(admin, "PUT", `queues/${name}`), 200);
-  for (const [permission, group] of [["allow", "billing"], ["deny", "interns"]]) {
+  for (const name of ["invoices", "salaries"])
+    assert.equal(await api(admin, "PUT", `queues/${name}`), 200);
+  for (const [permission, group] of [
+    ["allow", "billing"],
+    ["deny", "interns"],
+  ]) {
     const acl = `principal=Group:${group}&operation=all&topic=invoices&group=invoices`;
     assert.equal(await api(admin, "POST", `acls/${permission}?${acl}`), 200);
   }
   const member = { groups: ["billing"] };
   for (const [bearer, status] of [
-    [token(member), 200], [token({}), 403], [token({ groups: ["billing", "interns"] }), 403],
-    [token({ ...member, exp: 1 }), 401], [token({ ...member, aud: "other" }), 401],
-    [token({ ...member, iss: "other" }), 401], [token(member, newKey()), 401], ["opaque", 401],
+    [token(member), 200],
+    [token({}), 403],
+    [token({ groups: ["billing", "interns"] }), 403],
+    [token({ ...member, exp: 1 }), 401],
+    [token({ ...member, aud: "other" }), 401],
+    [token({ ...member, iss: "other" }), 401],
+    [token(member, newKey()), 401],
+    ["opaque", 401],
   ]) {
     assert.equal(await api(bearer, "GET", "topics/invoices/records"), status, bearer);
     assert.equal(await api(bearer, "POST", "queues/invoices/send", "job"), status, bearer);
@@ -111,10 +127,15 @@ async function rejectBadResponses() {
   await finish({ ...own, url: other.url }, /belongs to another login/);
   await finish({ ...own, url: own.url.replace("iss=", "iss=x") }, /another provider/);
   const code = /code=[^&]*/;
-  await finish({ ...own, url: own.url.replace(code, code.exec(other.url)[0]) }, /rejected the login/);
+  await finish(
+    { ...own, url: own.url.replace(code, code.exec(other.url)[0]) },
+    /rejected the login/,
+  );
   for (const [change, signer, error] of [
-    [{ exp: 1 }, key, /has expired/], [{ nonce: "old" }, key, /another login/],
-    [{ aud: "other" }, key, /another client/], [{ iss: "other" }, key, /another issuer/],
+    [{ exp: 1 }, key, /has expired/],
+    [{ nonce: "old" }, key, /another login/],
+    [{ aud: "other" }, key, /another client/],
+    [{ iss: "other" }, key, /another issuer/],
     [{}, newKey(), /cluster rejected the token/],
   ]) {
     forge = (claims) => token({ ...claims, ...change }, signer);

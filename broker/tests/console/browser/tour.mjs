@@ -5,7 +5,18 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import http from "node:http";
-import { browser, click, dialog, failures, follow, HOSTILE, page, see, setup, submit } from "./page.mjs";
+import {
+  browser,
+  click,
+  dialog,
+  failures,
+  follow,
+  HOSTILE,
+  page,
+  see,
+  setup,
+  submit,
+} from "./page.mjs";
 
 const PREFIX = "/behind/a/proxy";
 const VALUE = `{"id":12345678901234567890123,"note":${JSON.stringify(HOSTILE)}}`;
@@ -83,7 +94,10 @@ async function resetAGroup() {
 
 async function workWithATopic() {
   const filler = Array.from({ length: 100 }, (_, index) => index);
-  synod(["produce", "orders"], `{"filler":[${filler}],${JSON.stringify(HOSTILE)}:"M\\u00fcller"}\n`);
+  synod(
+    ["produce", "orders"],
+    `{"filler":[${filler}],${JSON.stringify(HOSTILE)}:"M\\u00fcller"}\n`,
+  );
   await page.goto(`${root}/topic?name=orders`);
   await see(/Records\s*6/, "#topic-summary");
   await page.locator("[name=contains]").pressSequentially("Müller");
@@ -112,7 +126,15 @@ async function workWithATopic() {
 }
 
 async function nothingIsOffTheScreen() {
-  const links = ["./", "topic?name=orders", "groups", "queues", "connections", "settings", "broker?id=1"];
+  const links = [
+    "./",
+    "topic?name=orders",
+    "groups",
+    "queues",
+    "connections",
+    "settings",
+    "broker?id=1",
+  ];
   for (const width of [390, 1440]) {
     await page.setViewportSize({ width, height: 900 });
     for (const link of links) {
@@ -120,7 +142,8 @@ async function nothingIsOffTheScreen() {
       if (width === 390) await click("Menu");
       await see("HTTP API", ".sidebar a");
       await see("", "td");
-      const outside = (all) => all.filter((it) => it.getBoundingClientRect().right > innerWidth).map((it) => it.outerHTML);
+      const outside = (all) =>
+        all.filter((it) => it.getBoundingClientRect().right > innerWidth).map((it) => it.outerHTML);
       assert.deepEqual(await page.locator("td, nav a, .button").evaluateAll(outside), [], link);
     }
   }

@@ -11,7 +11,6 @@ use clap::Args;
 use serde::{Deserialize, Serialize, Serializer};
 use synod_client_core::security::{Mechanism, Sasl, ScramMechanism, Tls, pem};
 pub(crate) use synod_security::encoding::secret;
-use synod_security::encoding::text_of_file;
 use synod_security::keystore;
 
 use super::oauth::TokenEndpoint;

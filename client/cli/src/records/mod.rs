@@ -14,16 +14,14 @@ mod registry;
 pub(crate) mod shape;
 
 use std::io;
-use std::sync::Arc;
 
 pub use body::{BodyFormat, parse_body};
-use bytes::Bytes;
 pub use decoding::{Decoder, Decoding, Part};
 pub use filter::Filter;
 pub use json_text::{indent, tokens};
 pub use registry::{DecodeError, Decoded, Registry};
 use synod_client_core::consumer::{ConsumerRecord, Start};
-use synod_client_core::producer::{ProducerRecord, Receipt};
+use synod_client_core::producer::Receipt;
 
 use crate::arguments::offset_argument;
 

@@ -11,7 +11,6 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use hyper::Uri;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde_json::Value;
-use synod_client_core::consumer::ConsumerRecord;
 use synod_client_core::security::Tls;
 use synod_schemas::{Schema, Source, split};
 use tokio::time::{Instant, timeout};

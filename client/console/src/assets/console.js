@@ -151,7 +151,8 @@ async function fill(region) {
     const began = performance.now();
     const { page, problem } = await load(url);
     const fresh = page.getElementById(region.id);
-    if (fresh?.innerHTML !== region.innerHTML) region.replaceChildren(...(fresh?.childNodes ?? [problem]));
+    if (fresh?.innerHTML !== region.innerHTML)
+      region.replaceChildren(...(fresh?.childNodes ?? [problem]));
     const pause = Math.max(1000 * Number(seconds), 10 * (performance.now() - began));
     // A hidden tab gets no frames.
     await new Promise((resolve) => setTimeout(() => requestAnimationFrame(resolve), pause));
@@ -199,10 +200,11 @@ async function filter(field, form) {
   if (signal.aborted || document.activeElement !== field) return;
   let fresh = page.querySelector(`[role=search] [name="${field.name}"]:not([type=hidden])`);
   if (!fresh) return form.submit();
-  for (const region of all(".region[data-seconds]")) page.getElementById(region.id)?.replaceWith(region);
+  for (const region of all(".region[data-seconds]"))
+    page.getElementById(region.id)?.replaceWith(region);
   /** @type {HTMLElement} */
   let kept = field;
-  while (kept.parentElement && fresh.parentElement && !kept.matches("main")) {
+  while (kept.parentElement && fresh.parentElement && kept.id !== "main") {
     const siblings = [...fresh.parentElement.childNodes];
     for (const node of [...kept.parentElement.childNodes]) if (node !== kept) node.remove();
     kept.before(...siblings.slice(0, siblings.indexOf(fresh)));
@@ -242,7 +244,8 @@ document.addEventListener("input", ({ target }) => {
 document.addEventListener("submit", (event) => {
   const form = event.target;
   filtering.abort();
-  if (!(form instanceof HTMLFormElement) || !form.matches("body:not(.plain) .fields[method=post]")) return;
+  if (!(form instanceof HTMLFormElement) || !form.matches("body:not(.plain) .fields[method=post]"))
+    return;
   event.preventDefault();
   if (!form.ariaBusy) void post(form);
 });

@@ -101,7 +101,7 @@ fn backups(request: &Request, all: &[BackupInfo], own_cluster: &str) -> Markup {
             Cell::markup(html! { .actions { (ui::button(request, delete, "Delete", Tone::Bad)) } }),
         ]
     });
-    let empty = ui::empty("No backups", ui::example(&request, "synod backup create first --wait"));
+    let empty = ui::empty("No backups", ui::example(request, "synod backup create first --wait"));
     Table::new(request, &["Backup", "Time", "Cluster", "#Topics", "#Size", ""])
         .empty(empty)
         .rows(rows.collect())

@@ -4,10 +4,10 @@ use maud::html;
 use synod_client::cli::CommandLine;
 use synod_client::cli::reports::Connections;
 
-use super::view::{View, duration_cell, optional_cell, signed};
+use super::view::{View, duration_cell, signed};
 use crate::request::Request;
 use crate::response::{Problem, Response};
-use crate::ui::{self, Cell, Page, Table, Tone};
+use crate::ui::{self, Cell, Page, Table};
 
 const COLUMNS: [&str; 8] = [
     "Client",

@@ -7,8 +7,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use synod_client::cli::records::Registry;
 use synod_client::consumer::ConsumerRecord;
 
 use super::{Cursor, Limits, Query, Ranges, Row, Scan, uncommitted};

@@ -11,7 +11,13 @@ import threading
 import time
 import traceback
 
-from confluent_kafka import Consumer, KafkaException, Producer, ShareConsumer, TopicPartition
+from confluent_kafka import (
+    Consumer,
+    KafkaException,
+    Producer,
+    ShareConsumer,
+    TopicPartition,
+)
 
 BROKERS = {"bootstrap.servers": sys.argv[1]}
 PARTITIONS = {"later": [0], "jobs": [0]}

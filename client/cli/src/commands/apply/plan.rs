@@ -7,10 +7,10 @@ use serde::Serialize;
 use synod_client_core::admin::{Admin, QuotaEntity};
 use synod_wire::ErrorCode;
 use synod_wire::jobs::delay_topic;
+use synod_wire::schedule::TARGET;
 use synod_wire::security::{Acl, Escaped, Permission};
 
 use super::sections::Sections;
-use crate::arguments::schedule::TARGET;
 use crate::commands::group::config;
 use crate::commands::queue::configure::{
     self, DEAD_LETTER_COPY, DEAD_LETTER_ENABLE, DEAD_LETTER_TOPIC, NewQueue, OFFSET_RESET,

@@ -1,15 +1,14 @@
 //! A topic's settings, and changing one.
 
-use maud::{Markup, html};
-use synod_client::admin::{ConfigEntry, ConfigResource, ConfigSource};
+use maud::html;
+use synod_client::admin::{ConfigResource, ConfigSource};
 use synod_client::cli::CommandLine;
 
 use super::{topic_link, topic_page};
-use crate::action::Action;
 use crate::pages::settings::{change_with, table, value_field};
-use crate::request::{Request, link};
+use crate::request::Request;
 use crate::response::{Problem, Response};
-use crate::ui::{self, Cell, Field, Table, Tone, format};
+use crate::ui::{self, Field, Tone};
 
 pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     let name = request.query().required("name")?;

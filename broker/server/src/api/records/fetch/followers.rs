@@ -47,6 +47,7 @@ pub(super) async fn preferred(
 /// `OFFSET_NOT_AVAILABLE`: the offset is above this follower's high watermark, so wait.
 /// `NOT_LEADER_OR_FOLLOWER`: the client must fetch from the leader.
 pub(super) async fn read_here(
+    context: &Context,
     view: &PartitionView,
     wanted: &Wanted,
     limits: &Limits<'_>,
@@ -55,7 +56,7 @@ pub(super) async fn read_here(
     if wanted.fetch_offset > wire_offset(view.high_watermark()) {
         return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
     }
-    match read(view, wanted, limits, budget).await {
+    match read(context, view, wanted, limits, budget).await {
         Ok(answer) if answer.diverging_epoch.end_offset < 0 => Ok(answer),
         _ => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
     }

@@ -305,7 +305,7 @@ async fn answer(
     if limits.rack.is_some()
         && let Some(view) = lookup.followed(topic, index, epoch)?
     {
-        return followers::read_here(&view, wanted, limits, budget).await;
+        return followers::read_here(context, &view, wanted, limits, budget).await;
     }
     let (view, round) = lookup.led(topic, index, epoch).await?;
     if i64::from(wanted.last_fetched_epoch) > i64::from(round) {
