@@ -4,14 +4,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use synod_client_core::admin::{HangingTransaction, TransactionDescription};
+use synod_client_core::admin::{Admin, HangingTransaction, TransactionDescription};
 use synod_client_core::cluster::TopicPartition;
 use synod_wire::security::Escaped;
 
 use crate::access::admin_args::AdminArgs;
 use crate::arguments::topic_names;
 use crate::reports::{HangingSummary, TransactionSummary};
-use crate::terminal::output::{Failure, print, print_table, shown};
+use crate::terminal::output::{Failure, all_well, print, print_table, shown};
 
 /// What to do with transactions.
 #[derive(Debug, Subcommand)]
@@ -74,9 +74,28 @@ pub(crate) async fn run(command: TransactionCommand) -> Result<(), Failure> {
 
 async fn list(args: ListArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
-    if args.hanging {
-        return show_hanging(&args.admin, &admin.hanging_transactions().await?, "HANGS FROM");
+    let (mut led, mut offline) = (Vec::new(), Vec::new());
+    for topic in
+        admin.topics().await?.iter().filter(|it| args.hanging || &*it.name == "__transaction_state")
+    {
+        for it in &topic.partitions {
+            let list = if it.leader.is_some() { &mut led } else { &mut offline };
+            list.push(TopicPartition::new(topic.name.clone(), it.index));
+        }
     }
+    match args.hanging {
+        true => show_hanging(&args.admin, &admin.hanging_in(led).await?, "HANGS FROM")?,
+        false => list_ids(&args, &admin).await?,
+    }
+    let count = offline.len();
+    all_well(
+        offline.first().map(|it| {
+            format!("the list omits partitions without a leader ({count}), such as {it}")
+        }),
+    )
+}
+
+async fn list_ids(args: &ListArgs, admin: &Admin) -> Result<(), Failure> {
     let all = admin.transactions().await?;
     let is_open = |state: &str| state == "Ongoing" || state.starts_with("Prepare");
     let wanted = all.into_iter().filter(|it| !args.open || is_open(&it.state));

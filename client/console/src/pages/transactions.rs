@@ -22,10 +22,17 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let line = CommandLine::new("transaction list");
     let line = if tab == "all" { line } else { line.flag(tab) };
     let command = view::equivalent(&request, &line);
-    let (filter, table) = match tab {
-        "hanging" => (html! {}, hanging(&request, &View::load(&request, line).await?)),
-        _ => by_id(&request, &View::load(&request, line).await?, tab == "open").await?,
+    let (warnings, (filter, table)) = match tab {
+        "hanging" => {
+            let view = View::load(&request, line).await?;
+            (view.warnings(), (html! {}, hanging(&request, &view)))
+        }
+        _ => {
+            let view = View::load(&request, line).await?;
+            (view.warnings(), by_id(&request, &view, tab == "open").await?)
+        }
     };
+    let table = html! { (warnings) (table) };
     let tabs =
         TABS.map(|(name, label)| (label, link("transactions", &[("show", name)]), name == tab));
     let body = html! { (ui::tabs(&tabs)) (filter) (ui::live("transactions", table)) (command) };

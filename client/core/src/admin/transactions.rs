@@ -91,7 +91,10 @@ impl Admin {
         let request = ListTransactionsRequest::default();
         let metadata = self.cluster.metadata();
         let asked = metadata.brokers().map(|broker| async {
-            let response = self.cluster.broker(broker.id).await?.send(&request).await?;
+let response = tokio::select! {
+                response = async { self.cluster.broker(broker.id).await?.send(&request).await } => response?,
+                error = self.loss_of(broker.id) => return Err(error),
+            };
             Error::check(response.error_code, || format!("broker {}", broker.id), None)?;
             let listed = response.transaction_states.into_iter().map(|it| ListedTransaction {
                 id: it.transactional_id.into(),
@@ -107,6 +110,16 @@ impl Admin {
         // During a coordinator change, two brokers may list the same transactional id.
         all.dedup_by(|a, b| a.id == b.id);
         Ok(all)
+    }
+
+    /// Returns when the cluster has given up on a broker. A request to it could wait much longer.
+    async fn loss_of(&self, id: i32) -> Error {
+        while self.cluster.metadata().brokers().any(|it| it.id == id) {
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            // The next round repeats a failed refresh.
+            let _ = self.cluster.refresh_metadata().await;
+        }
+        Error::broker(ErrorCode::COORDINATOR_NOT_AVAILABLE, format!("broker {id}"), None)
     }
 
     /// Describes the latest transaction of a transactional id.
