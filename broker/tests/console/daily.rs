@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
 use super::http::{Http, encoded};
@@ -83,7 +84,7 @@ fn dead_letters_need_attention_until_they_are_redriven() {
 #[test]
 fn cluster_setting_is_changed_and_shown_on_a_broker() {
     let (_broker, browser) = start();
-    let (page, form) = (browser.open("settings"), "settings?&amp;setting=log.retention.ms");
+    let (page, form) = (browser.open("settings"), "settings?setting=log.retention.ms");
     let page = browser.confirm(&page, form, &[("value", "9d")], "synod cluster config set");
     browser.open("broker?id=1&settings=true").has(&["Controller", "777600000 (9 d) Cluster"]);
     assert!(!browser.confirm(&page, form, &[], "config unset").shows("(9 d)"));
@@ -122,11 +123,23 @@ fn transactions_are_listed_without_one_broker_and_pages_name_a_lost_majority() {
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
     run("queue create jobs");
+    run("topic create single --partitions 12 --replicas 1");
     run("bench transactions --seconds 1 --warmup 0");
     let count = run("transaction list").lines().count();
-    brokers.kill(3);
-    assert!(count > 1 && run("transaction list").lines().count() == count);
-    brokers.kill(2);
+    let silent = Pid::from_raw(brokers.process_ids()[2].cast_signed()).expect("a process");
+    kill_process(silent, Signal::STOP).expect("it is running");
+    assert!(count > 1);
+    run("transaction list");
+    eventually(|| run("transaction list").lines().count() == count);
+    let partial = command_at(&address, &["transaction", "list", "--hanging", "--json"])
+        .output()
+        .expect("it runs");
+    assert_eq!(
+        (partial.status.code(), &partial.stdout[..]),
+        (Some(1), &b"[]\n"[..]),
+        "{partial:?}"
+    );
+    brokers.kill_many([2, 3]);
     let http = Http::new(brokers.http(1).expect("an address"));
     for page in ["groups", "queues", "transactions"] {
         eventually(|| {

@@ -148,7 +148,7 @@ fn bad_writes_are_rejected(http: &Http) {
     let good = r#"{"value": "good", "key": "k0", "partition": 0}"#;
     for (body, status, reason) in [
         (String::new(), 400, "no records"),
-        (format!("{good}\n\n{{\"value\": 3}}"), 400, "line 3"),
+        (format!("{good}\n\n{{\"key\": 3}}"), 400, "line 3"),
         (format!("[{good}]"), 400, "one record per line"),
         (format!("{good}{}", "\n".repeat(100_001)), 400, "more than 100000 lines"),
         ("x".repeat(2 << 20), 413, "max.message.bytes"),

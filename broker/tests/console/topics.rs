@@ -25,7 +25,7 @@ fn rows(page: &Page) -> Vec<(usize, usize)> {
     let place = |link: &str| {
         let (_, place) = link.split('"').next()?.split_once("partition=")?;
         let (partition, offset) = place.split_once("&amp;offset=")?;
-        Some((partition.parse().ok()?, offset.parse().ok()?))
+        Some((partition.parse().ok()?, offset.split('&').next()?.parse().ok()?))
     };
     page.0.split("href=\"record?").skip(1).map(|link| place(link).expect("a place")).collect()
 }

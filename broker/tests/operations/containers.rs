@@ -57,9 +57,9 @@ fn brokers_of_a_zookeeper_cluster_do_not_start_as_separate_clusters() {
 #[ignore = "root: needs mount and network namespaces"]
 fn container_uses_the_volume_and_opens_its_console_only_to_the_host() {
     let script = r#"
-        ip link set lo up; ip link add a type veth peer name b; ip link set a up; ip link set b up
-        ip address add 192.0.2.2/24 dev a; ip route add default via 192.0.2.1
-        ip address add 192.0.2.1/32 dev b
+        ip link set lo up; ip link add va type veth peer name vb; ip link set va up; ip link set vb up
+        ip address add 192.0.2.2/24 dev va; ip route add default via 192.0.2.1
+        ip address add 192.0.2.1/32 dev vb
         mount -t tmpfs none /var/lib; mkdir -p volume /var/lib/{synod,kafka/data}
         mount --bind volume /var/lib/kafka/data
         export SYNOD_KAFKA_ENVIRONMENT=true SYNOD_CONSOLE_ANONYMOUS_CLIENTS=gateway

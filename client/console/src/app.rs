@@ -187,7 +187,8 @@ async fn handle(handler: Handler, request: &Request) -> Result<Response, Problem
 /// Without a majority, most slow pages would only retry until their timeout.
 async fn run(handler: Handler, request: &Request) -> Result<Response, Problem> {
     let mut work = handler(request.clone());
-    if request.method() != "GET" || is_api(&request.0.head) || request.path() == "/console/" {
+    let has_own_timeouts = ["/console/", "/console/topics"].contains(&request.path());
+    if request.method() != "GET" || is_api(&request.0.head) || has_own_timeouts {
         return work.await;
     }
     loop {

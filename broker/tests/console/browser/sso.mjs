@@ -21,7 +21,7 @@ writeFileSync(`${setup.directory}/secret`, `${SECRET}\r\n`);
 const settings = `data_dir=data listeners=SASL_PLAINTEXT://127.0.0.1:0 peer_listen=127.0.0.1:0
   http_listen=127.0.0.1:0 sasl.mechanisms=OAUTHBEARER oauth.issuer=${issuer} oauth.jwks=${issuer}/jwks
   oauth.audience=console oauth.groups_claim=groups acl.enabled=true acl.super_users=Group:admins
-  console.oidc_client_id=console console.oidc_client_secret_file=secret`;
+  console.oidc_client_id=console console.oidc_client_secret_file=secret oauth.subject_claim=name`;
 const args = ["serve", ...settings.split(/\s+/).map((it) => `--set=${it}`)];
 const broker = spawn(setup.synod, args, { cwd: setup.directory, env: {}, stdio: [0, "pipe", 2] });
 process.on("exit", () => broker.kill("SIGKILL"));
@@ -41,15 +41,17 @@ const provider = new Provider(issuer, {
     },
   ],
   jwks: { keys: [key.export({ format: "jwk" })] },
-  claims: { openid: ["sub", "groups"] },
+  claims: { openid: ["sub", "name", "groups"] },
   pkce: { required: () => true },
   issueRefreshToken: () => true,
   rotateRefreshToken: true,
   ttl: { AuthorizationCode: 600, IdToken: () => lifetime },
-  findAccount: (_, sub) => ({ accountId: sub, claims: () => ({ sub, groups }) }),
+  findAccount: (_, sub) => ({ accountId: sub, claims: () => ({ sub, name: HOSTILE, groups }) }),
 });
 provider.use(async (context, next) => {
   await next();
+  // Its pages would request a font from another host.
+  if (typeof context.body === "string") context.body = context.body.replace(/@import.*/, "");
   const claims = context.body?.id_token?.split(".")[1];
   if (forge && claims) context.body.id_token = forge(JSON.parse(Buffer.from(claims, "base64url")));
 });
@@ -59,7 +61,7 @@ function token(claims, signer = key) {
   const iat = Math.floor(Date.now() / 1000);
   const parts = [
     { alg: "RS256" },
-    { iss: issuer, aud: "console", sub: "ann", iat, exp: iat + 600, ...claims },
+    { iss: issuer, aud: "console", name: "ann", iat, exp: iat + 600, ...claims },
   ];
   const signed = parts.map((it) => Buffer.from(JSON.stringify(it)).toString("base64url")).join(".");
   return `${signed}.${sign("sha256", Buffer.from(signed), signer).toString("base64url")}`;
@@ -100,7 +102,7 @@ async function useTheApi() {
 async function logIn() {
   await page.goto(`${root}/console/topics?sort=name`);
   await follow("Log in with single sign-on");
-  await submit("form", { login: HOSTILE, password: "any" }, "Sign-in");
+  await submit("form", { login: "ann", password: "any" }, "Sign-in");
   await click("Continue");
   await page.waitForURL(`${root}/console/topics?sort=name`);
   await see(HOSTILE, ".account");

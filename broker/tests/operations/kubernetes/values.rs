@@ -48,7 +48,7 @@ fn valid_values_lint_and_render_settings_that_the_broker_accepts() {
         ("v1.35.1-eks-1", "{}", "labels['topology.kubernetes.io/zone']", "kind: ClusterRole"),
         ("1.35.0", "rack: {label: example.com/shelf}", "kind: ClusterRole", "kubernetes.io/zone"),
         ("1.34.0", "rack: {source: none}", "command: [synod, serve]", "SYNOD_RACK"),
-        ("1.34.0", backups, "secretName: keys", "credentials_source"),
+        ("1.34.0", backups, "secretName: \"keys\"", "credentials_source"),
         ("1.34.0", extra, "- mountPath: /v\n", "2379"),
         ("1.34.0", extra, "- name: E\n", "HTTPS"),
         ("1.34.0", "kv: {enabled: true}", "port: 2379, targetPort: kv", "HTTPS"),

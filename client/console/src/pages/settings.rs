@@ -10,7 +10,7 @@ use crate::request::{Request, encoded};
 use crate::response::{Problem, Response};
 use crate::ui::{self, Cell, Field, Page, Table, Tone, format};
 
-/// The link that changes go to, and the source of the values that they set.
+/// The start of the link that changes go to, and the source of the values that they set.
 type Editor<'a> = Option<(&'a str, ConfigSource)>;
 
 pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
@@ -82,7 +82,7 @@ fn row(request: &Request, setting: &BrokerSetting, editor: Editor<'_>) -> Vec<Ce
     let editor = editor.filter(|_| !entry.is_read_only && !request.settings().read_only);
     let buttons = html! {
         @if let Some((link, own)) = editor {
-            @let target = format!("{link}&setting={}", encoded(&entry.name));
+            @let target = format!("{link}setting={}", encoded(&entry.name));
             @if entry.source == own {
                 (ui::button(request, format!("{target}&reset=true"), "Reset", Tone::Neutral)) " "
             }
@@ -95,7 +95,7 @@ fn row(request: &Request, setting: &BrokerSetting, editor: Editor<'_>) -> Vec<Ce
         }
     };
     let shown = html! {
-        span .mono { (ui::text(value)) }
+        @if value.is_empty() { span .muted { "not set" } } @else { span .mono { (ui::text(value)) } }
         @if let Some(amount) = amount(&entry.name, value) { " " span .muted { "(" (amount) ")" } }
     };
     let explained = html! {

@@ -15,7 +15,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     let admin = request.admin().await?;
     admin.topic(name).await?;
     let settings = admin.documented_settings(&ConfigResource::Topic(name.into())).await?;
-    let target = topic_link("topic-settings", name);
+    let target = topic_link("topic-settings", name) + "&";
     let body = table(&request, settings, Some((&target, ConfigSource::Topic)));
     let fields = html! {
         (Field::new("setting", "Setting").placeholder("retention.ms").required().text())

@@ -40,7 +40,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
         html! { @if features.contains(&"compacted") { "≤ " } (count(all)) },
         html! {
             (count(recent))
-            @if let Some(recent @ 60..) = recent { " " span .muted { (format::count(recent / 60)) "/s" } }
+            @if let Some(recent @ 60..) = recent { span .muted { " (" (format::count(recent / 60)) "/s)" } }
         },
         html! { (retention(&configs).unwrap_or("–".into())) },
     ];
