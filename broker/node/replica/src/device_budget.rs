@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
 /// Time after a client's batch during which the broker counts as busy.
-const BUSY_MS: u64 = 200;
+const BUSY_MS: u64 = 1000;
 
 /// The ratio of all time to that of background steps.
 const SHARE: u64 = 5;
@@ -34,13 +34,17 @@ impl DeviceBudget {
         now_ms < self.busy_until_ms.load(Relaxed)
     }
 
-    pub fn set_slow(&self, is_slow: bool) {
+    pub(crate) fn set_slow(&self, is_slow: bool) {
         self.is_slow.store(is_slow, Relaxed);
     }
 
     /// Whether a consumer's read-ahead would delay acknowledgements.
     pub fn is_contended(&self, now_ms: u64) -> bool {
-        self.is_busy(now_ms) && self.is_slow.load(Relaxed)
+        self.is_busy(now_ms) && self.is_slow()
+    }
+
+    pub(crate) fn is_slow(&self) -> bool {
+        self.is_slow.load(Relaxed)
     }
 
     /// Accounts for a step that ends now. Returns when the next step of the same work may begin.

@@ -234,12 +234,9 @@ impl Machine {
             metrics: Arc::default(),
         });
         let bandwidth = Bottleneck::Bandwidth { operation_size: 500 };
-        shard.set_bottleneck(random.pick(&[
-            Bottleneck::None,
-            Bottleneck::Latency,
-            Bottleneck::Latency,
-            bandwidth,
-        ]));
+        let bottleneck =
+            random.pick(&[Bottleneck::None, Bottleneck::Latency, Bottleneck::Latency, bandwidth]);
+        shard.set_bottleneck(bottleneck, bottleneck != Bottleneck::None);
         shard
     }
 

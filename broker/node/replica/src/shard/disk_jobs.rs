@@ -14,8 +14,13 @@ use crate::partition::{ChangeDone, Partition, PartitionError, ReadJob};
 /// Batches that stay undecided for this long are waiting for the lagging follower.
 const STALL_MS: u64 = 250;
 
+/// Longest wait for a follower to sync one step of its catch-up.
+const ACKNOWLEDGEMENT_MS: u64 = 1000;
+
 #[derive(Debug, Default)]
 pub(super) struct DiskJobs {
+    /// The replica and the size of the last catch-up.
+    last_read: Option<(PartitionKey, u64)>,
     /// At most one for each replica.
     catch_up: Paced<CatchUp>,
     pub(super) scrubs: Paced<BackgroundJob>,
@@ -39,23 +44,28 @@ impl<J> Default for Paced<J> {
 }
 
 impl<J> Paced<J> {
-    /// A job that `is_urgent` ends the pause, and is not charged.
+    /// A job that `is_urgent` ends the pause, and is not charged. While the last job `is_in_use`,
+    /// its step goes on.
     fn poll(
         &mut self,
         budget: &DeviceBudget,
         now_ms: u64,
+        is_in_use: impl FnOnce() -> bool,
         is_urgent: impl Fn(&(PartitionKey, J)) -> bool,
     ) -> Option<(PartitionKey, J)> {
         if self.running.is_some() {
             return None;
         }
-        if let Some(began_ms) = self.began_ms.take() {
-            self.due_ms = budget.charge(began_ms, now_ms);
+        if let Some(began_ms) = self.began_ms {
+            self.due_ms = began_ms + ACKNOWLEDGEMENT_MS;
+            if now_ms >= self.due_ms || !is_in_use() {
+                (self.due_ms, self.began_ms) = (budget.charge(began_ms, now_ms), None);
+            }
         }
         let is_due = now_ms >= self.due_ms;
         let next =
             self.waiting.remove(self.waiting.iter().position(|it| is_due || is_urgent(it))?)?;
-        (self.running, self.began_ms) = (Some(next.0), is_due.then_some(now_ms));
+        (self.running, self.began_ms) = (Some(next.0), is_due.then_some(now_ms).or(self.began_ms));
         Some(next)
     }
 
@@ -84,7 +94,7 @@ impl CatchUp {
     /// Whether a longer pause would delay clients, or keep the follower from ever catching up.
     fn is_urgent(&self, partition: &Partition, now_ms: u64) -> bool {
         let view = partition.view();
-        !partition.is_ready()
+        partition.awaits_read()
             || now_ms >= self.since_ms + STALL_MS && view.high_watermark() < self.end
             || view.log_end() > self.end
                 && 2 * view.log().size_from(self.end) >= self.job.size as u64
@@ -113,7 +123,7 @@ impl Shard {
     }
 
     pub(super) fn start_reads(&mut self, now_ms: u64) {
-        let DiskJobs { catch_up, scrubs, .. } = &mut self.disk_jobs;
+        let DiskJobs { catch_up, scrubs, last_read, .. } = &mut self.disk_jobs;
         let (budget, work) = (self.inbox.calls().device_budget(), &mut self.outputs.work);
         for (key, job) in self.effects.reads.drain(..) {
             if job.is_catch_up && key != METADATA_KEY {
@@ -126,13 +136,25 @@ impl Shard {
         let is_urgent = |(key, read): &(_, CatchUp)| {
             self.partitions.get(key).is_none_or(|it| read.is_urgent(it, now_ms))
         };
-        if let Some((key, CatchUp { job, .. })) = catch_up.poll(budget, now_ms, is_urgent) {
+        self.effects.paced_size = budget.is_slow().then(|| self.configs.replica.message_size / 4);
+        let is_unsynced = |(key, size)| {
+            self.partitions.get(&key).is_some_and(|it| it.unacknowledged_size() > size / 4)
+        };
+        let is_in_use = || budget.is_slow() && last_read.is_some_and(is_unsynced);
+        if let Some((key, CatchUp { job, .. })) =
+            catch_up.poll(budget, now_ms, is_in_use, is_urgent)
+        {
+            *last_read = Some((key, job.size as u64));
             work.push(Work::Read(key, ReadJob { is_catch_up: budget.is_busy(now_ms), ..job }));
         }
         scrubs.waiting.extend(self.effects.background.extract_if(.., |it| it.1.is_scrub()));
         // A replica is reopened only after all its jobs.
         let has_ended = |(key, _): &_| self.partitions.get(key).is_none_or(Partition::has_ended);
-        work.extend(scrubs.poll(budget, now_ms, has_ended).map(|it| Work::Maintenance(it.0, it.1)));
+        work.extend(
+            scrubs
+                .poll(budget, now_ms, || false, has_ended)
+                .map(|it| Work::Maintenance(it.0, it.1)),
+        );
     }
 
     pub(super) fn handle_changed(

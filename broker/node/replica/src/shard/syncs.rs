@@ -24,8 +24,17 @@ pub(super) struct Syncs {
 }
 
 impl Shard {
-    pub fn set_bottleneck(&mut self, bottleneck: Bottleneck) {
+    pub fn set_bottleneck(&mut self, bottleneck: Bottleneck, has_slow_syncs: bool) {
+        self.calls().device_budget().set_slow(has_slow_syncs);
         self.syncs.bottleneck = bottleneck;
+    }
+
+    #[deprecated(since = "0.3.0", note = "use `set_bottleneck`")]
+    pub fn set_has_slow_syncs(&mut self, are_slow: bool) {
+        self.set_bottleneck(
+            if are_slow { Bottleneck::Latency } else { Bottleneck::None },
+            are_slow,
+        );
     }
 
     pub(super) fn gather_syncs(&mut self) {

@@ -27,6 +27,7 @@ pub(in crate::run) struct Bandwidth {
     latency: Option<Duration>,
     /// When the period began, and the bytes written until then.
     began: Option<(Instant, u64)>,
+    sync_time: Duration,
     wal_time: Duration,
     wal_count: u32,
     /// Bytes of this period that have bypassed the WAL.
@@ -39,13 +40,22 @@ pub(in crate::run) struct Bandwidth {
 }
 
 impl Bandwidth {
-    pub(super) fn note_wal_sync(&mut self, took: Duration) {
-        self.latency = Some(self.latency.map_or(took, |it| it.min(took)));
-        (self.wal_time, self.wal_count) = (self.wal_time + took, self.wal_count + 1);
+    pub(super) fn note_sync(&mut self, took: Duration, is_of_wal: bool) {
+        self.sync_time += took;
+        if is_of_wal {
+            self.latency = Some(self.latency.map_or(took, |it| it.min(took)));
+            (self.wal_time, self.wal_count) = (self.wal_time + took, self.wal_count + 1);
+        }
     }
 
     pub(super) fn note_group(&mut self, size: usize) {
         self.saved_size += size as u64;
+    }
+
+    /// Whether the device has the latency of a network volume. Only WAL syncs show that reliably: a
+    /// segment's sync may find that the kernel has written everything.
+    pub(super) fn is_remote(&self) -> Option<bool> {
+        self.latency.map(|it| it >= SLOW_SYNC / 2)
     }
 
     /// Whether syncs of this duration spend most of it in a queue.
@@ -69,8 +79,9 @@ impl Bandwidth {
     fn end_period(&mut self, took: Duration, size: u64) {
         let demand = ((size + self.saved_size) as f64 / took.as_secs_f64()) as u64;
         let is_saturated =
-            self.wal_time > took * 3 / 4 && self.is_queued(self.wal_time / self.wal_count);
+            self.sync_time > took * 3 / 4 && self.is_queued(self.wal_time / self.wal_count.max(1));
         self.age = self.age.saturating_add(1);
+        tracing::debug!(demand, is_saturated, state = ?self, "measured the device");
         // Producers that the WAL has held back must be clearly faster at once.
         let has_failed = self.age == 1 && self.limit > Some(demand * 4 / 5);
         match self.limit {
@@ -78,8 +89,10 @@ impl Bandwidth {
                 (self.limit, self.age) = (Some(demand), 0)
             }
             Some(limit) if has_failed || demand < limit || self.age >= PERIOD_COUNT => {
+                // Without any group, the attempt has cost nothing.
+                let must_wait = has_failed && self.saved_size > 0;
                 self.backoff =
-                    if has_failed { (4 * self.backoff).clamp(1, PERIOD_COUNT) } else { 0 };
+                    if must_wait { (2 * self.backoff).clamp(1, PERIOD_COUNT) } else { 0 };
                 (self.limit, self.age) = (None, 0);
             }
             _ => {}
@@ -94,14 +107,14 @@ mod tests {
     /// The number of 1,000 seconds without the WAL, which takes 60 MB/s in syncs of this duration.
     fn seconds_without_wal(latency_ms: u64, sync_ms: u64, rate_without: u64) -> usize {
         let (mut bandwidth, start, mut written) = (Bandwidth::default(), Instant::now(), 0);
-        bandwidth.note_wal_sync(Duration::from_millis(latency_ms));
+        bandwidth.note_sync(Duration::from_millis(latency_ms), true);
         let bypasses = |second: &u32| {
             let size = bandwidth.operation_size(start + *second * PERIOD, written);
             assert!(size.is_none_or(|it| it == 20_000));
             match size {
                 Some(_) => bandwidth.note_group(rate_without as usize),
                 None => (0..1000 / sync_ms)
-                    .for_each(|_| bandwidth.note_wal_sync(Duration::from_millis(sync_ms))),
+                    .for_each(|_| bandwidth.note_sync(Duration::from_millis(sync_ms), true)),
             }
             written += size.map_or(120_000_000, |_| rate_without);
             size.is_some()
@@ -112,7 +125,7 @@ mod tests {
     #[test]
     fn wal_is_bypassed_only_while_its_syncs_would_queue_and_that_is_faster() {
         assert!(seconds_without_wal(1, 10, 100_000_000) > 980);
-        assert!(seconds_without_wal(1, 10, 62_000_000) < 20, "it is hardly faster");
+        assert!(seconds_without_wal(1, 10, 62_000_000) < 25, "it is hardly faster");
         assert_eq!(seconds_without_wal(1, 2, 100_000_000), 0, "the device is not saturated");
         assert_eq!(seconds_without_wal(8, 10, 100_000_000), 0, "the device has a high latency");
     }

@@ -32,16 +32,15 @@ impl EventLoop {
         times.note(took);
         let mut bandwidth = self.storage.bandwidth.lock().unwrap_or_else(PoisonError::into_inner);
         bandwidth.note_group(std::mem::take(group_size));
-        if is_of_wal {
-            bandwidth.note_wal_sync(took);
-        }
-        self.broker.calls().device_budget().set_slow(times.are_slow());
+        bandwidth.note_sync(took, is_of_wal);
+
         let is_queued = times.recent.is_some_and(|it| bandwidth.is_queued(it));
-        self.shard.set_bottleneck(match bandwidth.operation_size(Instant::now(), written_size()) {
+        let bottleneck = match bandwidth.operation_size(Instant::now(), written_size()) {
             Some(operation_size) => Bottleneck::Bandwidth { operation_size },
             None if times.are_slow() && !is_queued => Bottleneck::Latency,
             None => Bottleneck::None,
-        });
+        };
+        self.shard.set_bottleneck(bottleneck, bandwidth.is_remote().unwrap_or(times.are_slow()));
     }
 
     /// Starts the turn's syncs, or keeps a single one for [`EventLoop::sync_here`].

@@ -2,6 +2,8 @@
 //!
 //! Another thread loads them, one range of a replica at a time, and the read is repeated then.
 
+use std::collections::BTreeMap;
+
 use synod_cluster::limits::HELD_MESSAGES;
 use synod_log::LogView;
 use synod_paxos::{Message, NodeId, ReadId};
@@ -67,9 +69,28 @@ impl ColdReads {
     }
 
     pub(crate) fn defer_message(&mut self, to: NodeId, message: Message) {
+        // The core sends batches again while they wait here.
+        if let Message::Accept(new) = &message
+            && !new.batches.is_empty()
+        {
+            self.messages.retain(|it| !matches!(it, (peer, Message::Accept(old)) if *peer == to && old.base >= new.base));
+        }
         if self.messages.len() < HELD_MESSAGES {
             self.messages.push((to, message));
         }
+    }
+
+    pub(crate) fn deferred_size(&self, to: NodeId) -> u64 {
+        let messages = self.messages.iter().filter(|it| it.0 == to);
+        messages.flat_map(|it| it.1.batches()).map(|it| u64::from(it.size)).sum()
+    }
+
+    /// Whether a follower that has all decided batches is waiting.
+    pub(crate) fn holds_up(&self, decided_end: u64) -> bool {
+        let bases =
+            self.messages.iter().rev().filter_map(|it| Some((it.0, it.1.batches().first()?.base)));
+        let firsts = BTreeMap::from_iter(bases).into_values();
+        firsts.chain(self.reads.iter().map(|it| it.from)).any(|it| it >= decided_end)
     }
 
     /// Whether sending this message ahead of the deferred ones would make the follower see a gap.

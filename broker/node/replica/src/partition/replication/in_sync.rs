@@ -52,7 +52,11 @@ impl InSync {
 
     /// Whether every decided batch is on enough replicas.
     pub(crate) fn is_majority_enough(&self) -> bool {
-        self.needed() <= usize::from(self.voter_count) / 2 + 1
+        self.needed() <= self.majority()
+    }
+
+    pub(crate) fn majority(&self) -> usize {
+        usize::from(self.voter_count) / 2 + 1
     }
 
     /// Forgets the followers: this replica does not lead.

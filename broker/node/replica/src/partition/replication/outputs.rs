@@ -6,7 +6,7 @@ use synod_cluster::limits::{HELD_MESSAGES, PRODUCERS_SIZE};
 use synod_cluster::metadata::{BrokerId, named};
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_log::LogError;
-use synod_paxos::{Ballot, Entries, Message, NodeId, Output, Role, WriteId};
+use synod_paxos::{Ballot, Entries, FollowerStatus, Message, NodeId, Output, Role, WriteId};
 
 use super::cold_reads::{Read, ReadJob, Reader};
 use super::payload;
@@ -150,6 +150,7 @@ impl Partition {
     /// Serves a read of batch descriptors for the core, or for a peer that needs a repair.
     pub(crate) fn answer_read(&mut self, read: Read, effects: &mut Effects) {
         let Read { reader, from, end, max_size } = read;
+
         if !self.prepare_read(from, max_size, effects) {
             return self.transit.cold_reads.defer_read(read);
         }
@@ -216,10 +217,15 @@ impl Partition {
         if self.log.is_lent() {
             return false;
         }
-        let is_catch_up = size > 0 && self.is_ready() && self.in_sync.is_majority_enough();
+        let is_catch_up =
+            size > 0 && from < self.replica.decided_end() && self.has_enough_in_sync();
         let (log, cold) = (self.view.log(), &mut self.transit.cold_reads);
         let (from, size) = (from.max(log.start()), usize::try_from(size).unwrap_or(usize::MAX));
-        if cold.loaded.is_some_and(|it| it.0 == from && it.1 >= size) || log.is_resident(from, size)
+        // A large step of a catch-up waits for its turn even if it is cached.
+        let is_paced = is_catch_up
+            && effects.paced_size.is_some_and(|it| log.size_from(from).min(size as u64) > it);
+        if cold.loaded.is_some_and(|it| it.0 == from && it.1 >= size)
+            || !is_paced && log.is_resident(from, size)
         {
             return true;
         }
@@ -228,6 +234,26 @@ impl Partition {
             effects.reads.push((self.key, ReadJob { log: log.clone(), from, size, is_catch_up }));
         }
         false
+    }
+
+    /// Whether this leader can acknowledge without its lagging followers.
+    fn has_enough_in_sync(&self) -> bool {
+        self.is_ready()
+            && self.in_sync.is_majority_enough()
+            && self.in_sync_count() >= self.in_sync.majority()
+    }
+
+    /// Whether acknowledgements depend on the read in flight, or wait behind it.
+    pub(crate) fn awaits_read(&self) -> bool {
+        !self.has_enough_in_sync() || self.transit.cold_reads.holds_up(self.replica.decided_end())
+    }
+
+    /// The most bytes that one follower has been sent and has not synced.
+    pub(crate) fn unacknowledged_size(&self) -> u64 {
+        let sent = |(node, status): (_, FollowerStatus)| {
+            status.inflight_size.saturating_sub(self.transit.cold_reads.deferred_size(node))
+        };
+        self.replica.followers().into_iter().map(sent).max().unwrap_or(0)
     }
 
     /// A [`ReadJob`] has ended.

@@ -1,6 +1,7 @@
 //! Reads a partition's batches from the page cache, the disk or the object store.
 
 use std::task::Poll;
+use std::time::{Duration, Instant};
 
 use synod_log::{AbortedTransaction, LogError, LogView, Slice};
 use synod_node::device_budget::DeviceBudget;
@@ -11,7 +12,12 @@ use crate::clock;
 use crate::limits::COLD_READ_AHEAD;
 
 /// Batches from the object store are copies, so a response that has this many bytes gets no more.
+/// Nor does it get more from a contended device.
 const REMOTE_RESPONSE_SIZE: usize = 8 << 20;
+
+/// These keep the pauses of a large response far below a client's timeout.
+const MAX_PAUSE: Duration = Duration::from_millis(200);
+const SLOW_READ_SIZE: usize = 1 << 20;
 
 /// The remaining size limit of a response. If `first` is set, one batch may exceed every limit, so
 /// that the client always makes progress.
@@ -46,9 +52,17 @@ pub(super) async fn read(
             }
         } else {
             let local = log.local();
-            let slice = match local.is_resident(from, size) {
-                true => local.read(from, size, first, end),
-                false => read_cold(local, device, from, size, first, end).await,
+            let is_cold = !local.is_resident(from, size);
+            let is_contended = is_cold && device.is_contended(clock::now().mono_ms);
+            let size = if is_contended { size.min(SLOW_READ_SIZE) } else { size };
+            if is_contended && used >= REMOTE_RESPONSE_SIZE {
+                return Ok(None);
+            } else if is_contended {
+                load_slowly(local, from, size, used).await;
+            }
+            let slice = match is_cold {
+                true => read_cold(local, from, size, first, end, !is_contended).await,
+                false => local.read(from, size, first, end),
             };
             let isolated = slice.as_ref().ok().filter(|_| is_isolated);
             let aborted =
@@ -71,24 +85,35 @@ pub(super) async fn read(
 /// Reads records that are not in the page cache, on a blocking thread.
 async fn read_cold(
     log: &LogView,
-    device: &DeviceBudget,
     from: u64,
     size: usize,
     first: bool,
     end: u64,
+    reads_ahead: bool,
 ) -> Result<Slice, LogError> {
-    let (cold, is_contended) = (log.clone(), device.is_contended(clock::now().mono_ms));
+    let cold = log.clone();
     let read = move || {
-        if is_contended {
-            cold.load_in_background(from, size);
-        } else {
-            // A consumer of old records will request the following ones next, so prefetch them.
-            cold.prefetch(from, size + COLD_READ_AHEAD);
-            cold.load(from, size);
-        }
+        // A consumer of old records will request the following ones next, so prefetch them.
+        cold.prefetch(from, if reads_ahead { size + COLD_READ_AHEAD } else { size });
+        cold.load(from, size);
         cold.read(from, size, first, end)
     };
     // If the task fails, either the broker is stopping or repeating the read here exposes the
     // cause.
     tokio::task::spawn_blocking(read).await.unwrap_or_else(|_| log.read(from, size, first, end))
+}
+
+/// Leaves the device to producers for up to three times as long as the load took. The consumer must
+/// still catch up, so all pauses of a response let a log grow by only a part of what is read from
+/// it.
+async fn load_slowly(log: &LogView, from: u64, size: usize, used: usize) {
+    let (cold, began, end) = (log.clone(), Instant::now(), log.end());
+    // The following read reports an error.
+    let _ = tokio::task::spawn_blocking(move || cold.load_in_background(from, size)).await;
+    let (took, growth) = (began.elapsed().min(MAX_PAUSE), size / 8 / (1 + used / size.max(1)));
+    for _ in 0..3 {
+        if log.end() <= end || log.size_from(end) < growth as u64 {
+            tokio::time::sleep(took).await;
+        }
+    }
 }
