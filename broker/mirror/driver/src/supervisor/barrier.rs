@@ -102,7 +102,12 @@ impl Barrier {
             if own.is_empty() {
                 continue;
             }
-            let ends = ends(scan, is_sealed).await?;
+            // A failover promotes its topics one by one, and the output may be in a later one.
+            let is_failing_over =
+                |topic: &str| state(scan, topic) == Some(MirrorState::FailingOver);
+            let is_promoted = sealed == MirrorState::Promoted;
+            let ends =
+                ends(scan, |it| is_sealed(it) || (is_promoted && is_failing_over(it))).await?;
             match ends
                 .iter()
                 .find(|(at, it)| it.is_none_or(|it| it.1 > copied_end(scan, status, at)))
