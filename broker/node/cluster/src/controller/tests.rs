@@ -1,5 +1,6 @@
 //! Table-driven tests of each controller handler, and a replay test of all of them together.
 
+mod archive;
 mod configs;
 mod failover;
 mod group_configs;

@@ -108,7 +108,7 @@ fn check_backup_name(image: &MetadataImage, name: &str) -> Result<(), AdminError
     }))
 }
 
-fn running(image: &MetadataImage, id: u64) -> Result<Job, AdminError> {
+pub(super) fn running(image: &MetadataImage, id: u64) -> Result<Job, AdminError> {
     let job = image.catalog().state.job.clone();
     job.filter(|it| it.status.id == id).ok_or_else(|| rejected("The job has ended."))
 }

@@ -69,6 +69,10 @@ pub(super) fn handle(
         }
         ArchiveRequest::Step { job, step, .. } => jobs::step(image, *job, step, context)?,
         ArchiveRequest::Cancel(job) => jobs::cancel(image, *job)?,
+        // The sender's metadata was too old to show the job, which would make the backup again.
+        ArchiveRequest::DeleteBackup(id) if jobs::running(image, *id).is_ok() => {
+            jobs::cancel(image, *id)?
+        }
         ArchiveRequest::DeleteBackup(id) => {
             let catalog = image.catalog();
             let is_last =
