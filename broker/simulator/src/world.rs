@@ -369,6 +369,9 @@ impl World {
             let took = self.random.range(background.0, background.1) * factor;
             add(now + took.min(SECOND), Input::Job(job));
         }
+        for job in flushed.cached_reads {
+            add(now + self.random.range(TURN_COST, MS), Input::Job(job));
+        }
         if flushed.journal_began {
             add(now + self.random.range(sync.0, sync.1) * factor, Input::Journal);
         }

@@ -108,6 +108,7 @@ pub(crate) struct Flushed {
     pub(crate) calls: Vec<(NodeId, ControlMessage)>,
     pub(crate) syncs: Vec<u64>,
     pub(crate) background: Vec<u64>,
+    pub(crate) cached_reads: Vec<u64>,
     pub(crate) journal_began: bool,
     pub(crate) lazy_due: Option<Micros>,
     /// Another turn is to follow.
@@ -486,7 +487,9 @@ impl Process {
             flushed.syncs.push(self.begin_job(Job::Sync(sync)));
         }
         for work in outputs.work {
-            flushed.background.push(self.begin_job(Job::Work(work)));
+            let is_cached = matches!(&work, Work::Read(_, job) if job.is_cached());
+            let jobs = if is_cached { &mut flushed.cached_reads } else { &mut flushed.background };
+            jobs.push(self.begin_job(Job::Work(work)));
         }
         for (to, messages) in outputs.messages {
             flushed.packets.insert(to, messages);

@@ -68,7 +68,7 @@ mod tests {
     #[ignore = "slow: only computes"]
     fn workloads_lose_nothing_when_their_topics_are_deleted_and_restored_under_faults() {
         let mut undeleted_count = 0;
-        for seed in 0..9 {
+        for seed in 0..12 {
             let run = Run::small(
                 seed,
                 Workload {

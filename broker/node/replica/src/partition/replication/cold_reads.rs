@@ -19,6 +19,11 @@ pub struct ReadJob {
 }
 
 impl ReadJob {
+    /// Whether it needs no device, like a step of a catch-up that only waited for its turn.
+    pub fn is_cached(&self) -> bool {
+        self.log.is_resident(self.from, self.size)
+    }
+
     /// Loads the range. Blocks.
     pub fn run(self) {
         if self.is_catch_up {
@@ -73,7 +78,9 @@ impl ColdReads {
         if let Message::Accept(new) = &message
             && !new.batches.is_empty()
         {
-            self.messages.retain(|it| !matches!(it, (peer, Message::Accept(old)) if *peer == to && old.base >= new.base));
+            self.messages.retain(|(peer, old)| {
+                *peer != to || !matches!(old, Message::Accept(old) if old.base >= new.base)
+            });
         }
         if self.messages.len() < HELD_MESSAGES {
             self.messages.push((to, message));

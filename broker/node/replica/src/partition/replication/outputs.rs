@@ -150,7 +150,6 @@ impl Partition {
     /// Serves a read of batch descriptors for the core, or for a peer that needs a repair.
     pub(crate) fn answer_read(&mut self, read: Read, effects: &mut Effects) {
         let Read { reader, from, end, max_size } = read;
-
         if !self.prepare_read(from, max_size, effects) {
             return self.transit.cold_reads.defer_read(read);
         }
