@@ -173,6 +173,9 @@ impl Merge {
         if let Some(row) = key.strip_prefix(TOPIC_DEFAULTS).and_then(topic_key) {
             let plain = plain_setting_value(row.name, value);
             match plain.and_then(|it| row.canonical(&it).map_err(|error| error.to_string())) {
+                Ok(value) if row.name == "remote.storage.enable" && value == "true" => {
+                    self.warnings.push(format!("{at}: ignoring {key}: set it on each topic"));
+                }
                 Ok(value) => {
                     self.config.topic_defaults.insert(row.name.to_owned(), value);
                     self.sources.insert(key.to_owned(), at);

@@ -258,6 +258,13 @@ fn topic_defaults_are_judged_by_the_topic_settings_own_rules() {
 }
 
 #[test]
+fn tiering_as_a_default_is_ignored_with_a_warning() {
+    let loaded = loaded(&file("[topic_defaults]\nremote.storage.enable = true"));
+    assert!(loaded.config.topic_defaults.is_empty());
+    assert!(loaded.warnings[0].ends_with("set it on each topic"));
+}
+
+#[test]
 fn topic_defaults_take_the_units_of_their_settings() {
     let text = "[topic_defaults]\nretention.ms = '7d'\nsegment.bytes = '1GiB'";
     let defaults = loaded(&file(text)).config.topic_defaults;
