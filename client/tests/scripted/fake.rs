@@ -1,6 +1,7 @@
 //! A scripted fake broker that serves real Kafka frames on a local TCP port.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -75,7 +76,10 @@ impl Drop for Fake {
 impl Fake {
     /// Binds a free port. Separate from `run`, so that the script can advertise the address.
     pub(crate) async fn bind() -> (TcpListener, SocketAddr) {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        // On a shared loopback address, another test could get the port of a killed broker.
+        static NEXT: AtomicU32 = AtomicU32::new(Ipv4Addr::new(127, 1, 0, 1).to_bits());
+        let host = Ipv4Addr::from_bits(NEXT.fetch_add(1, Ordering::Relaxed));
+        let listener = TcpListener::bind((host, 0)).await.expect("a free port");
         let address = listener.local_addr().expect("it has an address");
         (listener, address)
     }
