@@ -2,7 +2,14 @@
 
 use std::fs;
 
+use synod_client::producer::{ProducerConfig, TransactionalProducer};
+use synod_client::{ClientConfig, Cluster};
+
+use super::restoring::{assert_filled, fill, store_with_acls};
 use super::{Store, TIERED, TIMEOUT};
+use crate::client::block_on;
+use crate::client::transactions::record;
+use crate::mirror::Cli;
 
 #[test]
 fn mirror_reads_and_writes_tiered_topics_and_is_restored_paused() {
@@ -69,4 +76,50 @@ fn unsafe_recovery_keeps_tiered_records_and_the_next_backup_has_the_new_log() {
     }
     cli.run("backup restore before --topic plain --as lost");
     assert_eq!(cli.records("lost").len(), 10);
+}
+
+/// Aborts one transaction in the topic `t`, and commits another with this value.
+fn transact(cli: &Cli, value: &str) {
+    block_on(async {
+        let cluster =
+            Cluster::connect(ClientConfig::new(cli.0.split(','))).await.expect("a cluster");
+        let mut producer = TransactionalProducer::new(cluster, "id", ProducerConfig::default())
+            .await
+            .expect("a producer");
+        let aborted = producer.begin().await?;
+        aborted.send(record("t", 0, "aborted")).await.expect("a record");
+        aborted.flush().await;
+        aborted.abort().await?;
+        let committed = producer.begin().await?;
+        committed.send(record("t", 0, value)).await.expect("a record");
+        committed.commit().await
+    })
+    .expect("two transactions");
+}
+
+#[test]
+fn unsafe_recovery_from_one_broker_keeps_every_kind_of_state_and_tiered_transactions() {
+    let store = store_with_acls();
+    let (mut brokers, cli, _directory) =
+        store.start_three(&["--set=peers.allow_unauthenticated_join=true"]);
+    cli.run(&format!("topic create t {TIERED}"));
+    transact(&cli, "before");
+    fill(&cli);
+    cli.wait_until_remote("t");
+    // Each broker hands its partitions to a follower that has caught up.
+    for node in [3, 2, 1] {
+        brokers.stop(node, TIMEOUT).expect("an exit");
+    }
+    for node in [3, 2] {
+        fs::remove_dir_all(brokers.data_dir(node)).expect("a directory");
+    }
+    cli.run(&format!(
+        "cluster unsafe-recover 2,3 --yes --data-dir {}",
+        brokers.data_dir(1).display()
+    ));
+    brokers.start_all(TIMEOUT).expect("a restart");
+    cli.run("cluster moves --wait=60");
+    assert_filled(&cli);
+    transact(&cli, "after");
+    assert_eq!(cli.until("consume t --exit", "after"), "before\nafter\n");
 }

@@ -11,7 +11,7 @@ use crate::support::metrics::{sample, scrape};
 use crate::support::share::{ACCEPT, REJECT, RELEASE, Worker};
 
 /// A store whose brokers keep ACLs.
-fn store_with_acls() -> Store {
+pub(super) fn store_with_acls() -> Store {
     let mut store = Store::new();
     let settings = ["acl.enabled=true", "acl.super_users=User:ANONYMOUS", "kv.protocol=PLAINTEXT"];
     store.args.extend(settings.map(|it| format!("--set={it}")));
@@ -19,7 +19,7 @@ fn store_with_acls() -> Store {
 }
 
 /// Gives a cluster some of every kind of state.
-fn fill(cli: &Cli) {
+pub(super) fn fill(cli: &Cli) {
     cli.run("topic create orders -p 3 -c retention.ms=-1");
     cli.produce("orders -K :", 0..100);
     cli.run("topic create trimmed empty due -c retention.ms=-1");
@@ -51,7 +51,7 @@ fn fill(cli: &Cli) {
     cli.wait_until_remote("tiered");
 }
 
-fn assert_filled(cli: &Cli) {
+pub(super) fn assert_filled(cli: &Cli) {
     assert_eq!(
         ["orders", "trimmed", "empty", "tiered"].map(|it| cli.records(it).len()),
         [100, 6, 0, 10]
