@@ -161,7 +161,7 @@ fn a_file_that_is_not_all_written_says_from_where_to_go_on() {
     let topic = topic(&broker, "half", "1");
     let mut file = tempfile::NamedTempFile::new().expect("a file");
     let bad =
-        "{\"value\": \"a\"}\r\n{\"value\": \"b\"}\r\n{\"value\": 3}\r\n{\"value\": \"d\"}\r\n";
+        "{\"value\": \"a\"}\r\n{\"value\": \"b\"}\r\n{\"value\": c}\r\n{\"value\": \"d\"}\r\n";
     std::io::Write::write_all(&mut file, bad.as_bytes()).expect("written");
     let path = file.path().to_str().expect("UTF-8");
     let output = run(&broker, &["produce", &topic, "--json", "--file", path]);

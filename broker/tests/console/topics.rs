@@ -158,7 +158,7 @@ fn records_are_produced_shown_and_copied(browser: &Browser, broker: &Broker) {
     results(browser, "topic?name=notes").has(&["&lt;img src=x&gt;"]);
     let record = browser.open(&topic.attribute("href", "record?"));
     record.has(&[
-        "{\n  &quot;n&quot;: 123456789012345678901234567890.10,\n",
+        "{ &quot;n&quot;: 123456789012345678901234567890.10 ,",
         "&lt;b&gt;",
         "Edit a copy",
     ]);
@@ -209,5 +209,5 @@ fn a_tail_shows_new_matches(browser: &Browser) {
     produce(&browser.0, "notes", [json!({"value": "other"}), json!({"value": HOSTILE})]);
     assert_eq!(tail.line_with("id: "), "id: 0:5");
     let update = Page(tail.line_with("<tr>"));
-    assert_eq!(rows(update.has(&["&lt;img src=x&gt;"])), [(0, 4)]);
+    assert_eq!(rows(update.has(&["&lt; img src=x&gt;"])), [(0, 4)]);
 }

@@ -127,7 +127,7 @@ fn what_would_open_the_broker_or_delete_records_earlier_keeps_it_from_starting()
         "authorizer.class.name=com.acme.Ranger",
         "sasl.enabled.mechanisms=PLAIN,GSSAPI",
         "sasl.enabled.mechanisms=AWS_MSK_IAM",
-        "ssl.truststore.location=/etc/trust.p12",
+        "ssl.truststore.certificates=s3cr3t",
         "ssl.keystore.key=s3cr3t",
         "ssl.enabled.protocols=TLSv1.3",
         "ssl.cipher.suites=TLS_AES_256_GCM_SHA384",
