@@ -27,7 +27,7 @@ jobs:
       - name: Install Debian packages
         run: |
           apt-get update
-          apt-get install --yes --no-install-recommends default-jdk-headless iproute2 maven \
+          apt-get install --yes --no-install-recommends default-jdk-headless fio iproute2 maven \
             python3-pip python3-venv rpm systemd
           rustup component add clippy rustfmt
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
