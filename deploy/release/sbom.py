@@ -48,13 +48,13 @@ def linked_into(binary: Binary) -> list[Component]:
         name, version = package["name"], package["version"]
         if package["source"] and (name, version) in linked:
             texts = license_texts(Path(package["manifest_path"]).parent)
-            if not texts and package["license"] == "MIT OR Apache-2.0":
+            expression = re.sub(r" */ *", " OR ", package["license"] or "")
+            if not texts and "Apache-2.0" in expression.split(" OR "):
                 # Unlike the MIT licence, this text names no author, so any copy of it will do.
                 texts = {"LICENSE-APACHE": (REPOSITORY / "LICENSE").read_text()}
             if not texts and name in LICENSED_WITH:
                 texts = license_texts(directories[LICENSED_WITH[name]])
-            expect(texts and package["license"], f"the crate {name} lacks a licence or its text")
-            expression = re.sub(r" */ *", " OR ", package["license"])
+            expect(texts and expression, f"the crate {name} lacks a licence or its text")
             purl = f"pkg:cargo/{name}@{quote(version)}"
             crates.append(Component(name, version, purl, expression, texts))
     return crates + runtime_libraries(binary)
