@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep};
 use super::faults::{self, Fault};
 
 /// The broker to test: the development build, unless `SYNOD_CHAOS_BINARY` names another.
-fn broker_binary() -> PathBuf {
+pub(crate) fn broker_binary() -> PathBuf {
     std::env::var_os("SYNOD_CHAOS_BINARY").map_or(env!("CARGO_BIN_EXE_synod").into(), PathBuf::from)
 }
 

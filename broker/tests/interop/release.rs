@@ -1,19 +1,19 @@
-//! Runs the release command, with its smoke tests, on the binary that the other tests use.
+//! Runs the release command, with its smoke tests, on the binary in `SYNOD_CHAOS_BINARY`.
 
 use std::path::Path;
 use std::process::Command;
 
+use crate::chaos::cluster::broker_binary;
+
 #[test]
-#[ignore = "manual: needs root; a step of .ci/long"]
+#[ignore = "manual: needs root and a release build; a step of .ci/long"]
 fn the_release_artifacts_install_and_serve() {
     let output = tempfile::tempdir().expect("a temporary directory");
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut release = Command::new(repository.join("deploy/release/release.py"));
-    release.args(["--binary", env!("CARGO_BIN_EXE_synod"), "--output"]).arg(output.path());
+    release.arg("--binary").arg(broker_binary()).arg("--output").arg(output.path());
     // The .rpm needs rpmbuild.
     release.args(["--only", "archive", "deb", "wheel", "image"]);
-    // With this binary and fast compression, the image is larger than that of a release.
-    release.args(["--max-image-size", "29"]).env("ZSTD_CLEVEL", "3");
     assert!(release.status().expect("Python 3 is installed").success());
 
     let mut check = Command::new("sha256sum");
