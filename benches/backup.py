@@ -150,9 +150,11 @@ def interference(options: argparse.Namespace) -> None:
     with ExitStack() as stack, Site(stack, options).cluster(3) as cluster:
         full = cluster.run(f"bench produce --topic bulk --keep -p 6 -n {options.records}")
         print(f"full rate: {shown(full)}")
-        backup = cluster.begin("backup create first --wait")
         rate = int(full["records_per_second"] / 2)
-        half = cluster.run(f"bench produce --topic bulk --rate {rate} --seconds {seconds}")
+        produce = f"bench produce --topic bulk --rate {rate} --seconds {2 * seconds}"
+        print(f"half of it: {shown(cluster.run(produce))}")
+        backup = cluster.begin("backup create first --wait")
+        half = cluster.run(produce)
         state = cluster.run("backup status")["jobs"][0]["state"]
         print(f"half of it during a backup (then {state}): {shown(half)}")
         backup()

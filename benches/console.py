@@ -187,7 +187,7 @@ def pages_ms(console: Console) -> dict[str, dict[str, float]]:
         if stream := re.search(r'<div data-stream="(topic\?[^"]*)"', body):
             result["streamed"] = console.time(f"/console/{html.unescape(stream[1])}")[0] * 1000
         figures[link[:100]] = {name: round(value, 1) for name, value in result.items()}
-        pending += map(html.unescape, re.findall(r'<a [^>]*?href="([^"]*)"', body))
+        pending += map(html.unescape, re.findall(r'(?:<a [^>]*?href|data-load)="([^"]*)"', body))
     return dict(sorted(figures.items(), key=lambda item: -item[1]["p50"]))
 
 
