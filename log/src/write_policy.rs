@@ -3,13 +3,10 @@
 
 /// A snapshot of the producer states is taken after this many bytes of batches, so that a restart
 /// scans little more than this.
-const SNAPSHOT_INTERVAL_SIZE: u64 = 4 << 20;
+pub(crate) const SNAPSHOT_INTERVAL_SIZE: u64 = 4 << 20;
 
 /// The snapshot interval is at least this many times the estimated snapshot size.
 const SNAPSHOT_COST_FACTOR: u64 = 32;
-
-/// The interval for further snapshots before the next tick. Each one creates and deletes a file.
-const BUSY_SNAPSHOT_INTERVAL_SIZE: u64 = 16 << 20;
 
 /// Approximate snapshot size per producer, in bytes.
 const SNAPSHOT_PRODUCER_SIZE: u64 = 160;
@@ -35,8 +32,8 @@ pub(crate) const QUIET_TICKS: u64 = 5;
 /// flushes in order, so WAL syncs would wait behind a larger sync.
 pub(crate) const SEGMENT_SYNC_SIZE: u64 = 1 << 20;
 
-/// One log is synced at a time, and two while more than this many wait.
-const BACKLOG: usize = 16;
+/// How many logs of one WAL may sync their segments at once.
+pub(crate) const SEGMENT_SYNC_COUNT: usize = 2;
 
 /// Number of synced logs at which their marks are journaled even though the run has not ended.
 pub(crate) const MARK_GROUP: usize = 16;
@@ -107,16 +104,6 @@ pub(crate) fn preallocation(has_wal: bool, shares_syncs: bool, sync_size: u64) -
 /// Reserving writes no zeros, so a busy log reaches further ahead than it would zero-fill.
 pub(crate) fn reserve_step(zero_fill_step: u64) -> u64 {
     if zero_fill_step < BULK_SYNC_SIZE { zero_fill_step } else { 4 * zero_fill_step }
-}
-
-/// How many logs of one WAL may sync their segments at once.
-pub(crate) fn concurrent_segment_syncs(waiting_count: usize) -> usize {
-    if waiting_count > BACKLOG { 2 } else { 1 }
-}
-
-/// The least number of appended bytes between two producer snapshots.
-pub(crate) fn snapshot_interval(has_snapshot_since_tick: bool) -> u64 {
-    if has_snapshot_since_tick { BUSY_SNAPSHOT_INTERVAL_SIZE } else { SNAPSHOT_INTERVAL_SIZE }
 }
 
 /// The number of appended bytes that justifies a snapshot with this content.

@@ -50,7 +50,6 @@ pub(crate) struct Maintenance {
     pub(crate) sync_waits: bool,
     appended_since_snapshot: u64,
     snapshot_wanted: bool,
-    snapshot_since_tick: bool,
     /// See [`Log::set_has_readers`].
     has_readers: bool,
     /// The last sync was shared with other logs, in the WAL or in a group.
@@ -83,7 +82,6 @@ impl Default for Maintenance {
             sync_waits: false,
             appended_since_snapshot: 0,
             snapshot_wanted: false,
-            snapshot_since_tick: false,
             has_readers: true,
             shares_syncs: false,
             segment_sync_wanted: false,
@@ -289,7 +287,6 @@ impl Log {
         }
         self.maintenance.short = false;
         self.maintenance.sync_waits = false;
-        self.maintenance.snapshot_since_tick = false;
         self.close_file_when_idle();
         self.maintenance.now_ms = now_ms;
         let base = self.active.base();
@@ -488,7 +485,6 @@ impl Log {
 
     fn next_snapshot(&mut self) -> Option<Work> {
         let maintenance = &self.maintenance;
-        let interval = write_policy::snapshot_interval(maintenance.snapshot_since_tick);
         let cost = || {
             write_policy::snapshot_cost(
                 self.producers.len(),
@@ -496,7 +492,7 @@ impl Log {
             )
         };
         let appended = maintenance.appended_since_snapshot;
-        let due = appended >= interval && appended >= cost();
+        let due = appended >= write_policy::SNAPSHOT_INTERVAL_SIZE && appended >= cost();
         if !(due || maintenance.snapshot_wanted)
             || maintenance.short
             || !maintenance.is_idle(WorkKind::Snapshot)
@@ -505,7 +501,6 @@ impl Log {
         }
         self.maintenance.appended_since_snapshot = 0;
         self.maintenance.snapshot_wanted = false;
-        self.maintenance.snapshot_since_tick = true;
         let new = self.encode_snapshot();
         Some(Work::Snapshot { snapshots: self.snapshots.clone(), new })
     }

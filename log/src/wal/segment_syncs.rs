@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use crate::key::PartitionKey;
-use crate::write_policy::{MARK_GROUP, concurrent_segment_syncs};
+use crate::write_policy::{MARK_GROUP, SEGMENT_SYNC_COUNT};
 
 /// Runs of segment syncs: each syncs its logs first, then has all their marks journaled together.
 #[derive(Debug, Default)]
@@ -28,7 +28,7 @@ impl SegmentSyncs {
 
     /// The next partition, unless enough are in flight.
     pub(super) fn poll(&mut self) -> Option<PartitionKey> {
-        if self.in_progress.len() >= concurrent_segment_syncs(self.waiting.len()) {
+        if self.in_progress.len() >= SEGMENT_SYNC_COUNT {
             return None;
         }
         let key = self.waiting.pop_front()?;

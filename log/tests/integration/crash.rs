@@ -463,24 +463,21 @@ fn nothing_is_prepared_for_a_log_whose_syncs_are_large() {
 }
 
 #[test]
-fn snapshot_interval_grows_from_4_to_16_mib_until_the_next_tick() {
+fn snapshot_is_taken_every_4_mib() {
     let memory = MemoryStorage::new(1);
     memory.create_dir(DIR.as_ref()).expect("created");
     let storage: Arc<dyn Storage> = Arc::new(memory.clone());
     let large = LogConfig { segment_size: (64 << 20).try_into().expect("not zero"), ..config() };
     let mut log = Log::create(storage, DIR.as_ref(), large).expect("created");
     let mut ends = Vec::new();
-    for end in 1..=28 {
+    for end in 1..=13 {
         log.append(&[BatchSpec::new(end - 1, 1).body(vec![7; 1 << 20]).batch()]).expect("appended");
         sync(&mut log);
-        if end == 22 {
-            log.tick(1000);
-        }
         run_background(&mut log);
         let path = Path::new(DIR).join(format!("{end:020}.snapshot"));
         ends.extend(memory.exists(&path).expect("listed").then_some(end));
     }
-    assert_eq!(ends, [4, 20, 24]);
+    assert_eq!(ends, [4, 8, 12]);
 }
 
 /// Recovery zeroes only the bytes near the new end. Later ones are zeroed as appends approach them.
