@@ -349,7 +349,7 @@ impl World {
             let healed = self.rounds_at_heal.get(&key).copied().unwrap_or(FIRST_ROUND);
             // Each corrupt replica is a fault, which may be found only after the heal.
             let corrupt_count = self.invariants.corruption.count(key) as u32;
-            demand(NAME_ROUNDS, round - healed <= MOST_ROUNDS * corrupt_count.max(1), || {
+            demand(NAME_ROUNDS, round <= healed + MOST_ROUNDS * corrupt_count.max(1), || {
                 format!("{key} was in round {healed} when all healed, and is in {round}")
             })?;
             let most = FIRST_ROUND + MOST_ROUNDS * (corrupt_count.max(1) + self.fault_count);
