@@ -136,7 +136,7 @@ impl Shard {
         let is_urgent = |(key, read): &(_, CatchUp)| {
             self.partitions.get(key).is_none_or(|it| read.is_urgent(it, now_ms))
         };
-        self.effects.paced_size = budget.is_slow().then(|| self.configs.replica.message_size / 4);
+        self.effects.paced_size = budget.is_slow().then_some(self.configs.replica.message_size / 4);
         let is_unsynced = |(key, size)| {
             self.partitions.get(&key).is_some_and(|it| it.unacknowledged_size() > size / 4)
         };
