@@ -204,6 +204,10 @@ impl Phase2 {
         }
         if let Some(gap) = message.gap.filter(|gap| *gap < progress.next) {
             progress.rewind(gap);
+            // Compaction may have rewritten these batches, so they must be described again.
+            if (self.tail.base()..core.log.decided_end()).contains(&gap) {
+                self.tail.forget(u64::MAX, 0);
+            }
         }
         self.advance(core);
         self.pump(core, from);

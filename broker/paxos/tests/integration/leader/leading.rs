@@ -165,6 +165,26 @@ fn leader_resends_from_a_reported_gap() {
     assert_eq!(accepts(&messages(&mut replica), B), vec![(1, 3)]);
 }
 
+/// Cached descriptors do not match a compacted log, and could never be sent.
+#[test]
+fn decided_batches_are_described_again_after_a_gap() {
+    let mut config = config();
+    config.window_batch_count = 2;
+    let mut replica = leader_with(config);
+    take(&mut replica, C, Message::Promise(promise(Ballot::ZERO, 0)));
+    take(&mut replica, C, accepted(0));
+    propose(&mut replica, 4);
+    settle(&mut replica);
+    take(&mut replica, B, accepted(2));
+    take(&mut replica, B, accepted(4));
+    outputs(&mut replica);
+    take(&mut replica, C, accepted(2));
+    assert_eq!(accepts(&messages(&mut replica), C), vec![(2, 4)], "they are cached");
+    take(&mut replica, C, gap(2));
+    let all = outputs(&mut replica);
+    assert!(matches!(all[..], [Output::Read { from: 2, end: 4, .. }]), "{all:?}");
+}
+
 #[test]
 fn follower_that_lost_the_adopted_log_receives_it_again() {
     let mut config = config();
