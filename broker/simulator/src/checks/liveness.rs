@@ -128,6 +128,7 @@ impl World {
                     .invariants
                     .schedules
                     .check_delivered()
+                    .and(self.check_directories_are_removed())
                     .and(self.check_archive_is_settled());
                 self.check_queues_are_drained().and(delivered).and(self.check_mirror_is_promoted())
             }
@@ -245,6 +246,16 @@ impl World {
         Ok(bytes.into())
     }
 
+    /// A removal that began on a slow disk may end after the replicas are equal.
+    fn check_directories_are_removed(&self) -> Checked {
+        for broker in 0..self.machines.len() {
+            let process = self.machines[broker].process.as_ref();
+            let found = process.and_then(|process| process.data_dir.partitions().ok());
+            self.invariants.deletion.check_end(broker, &found.unwrap_or_default())?;
+        }
+        Ok(())
+    }
+
     /// What can only be known at the end.
     fn check_end(&self) -> Checked {
         for (key, voters) in self.replicated() {
@@ -285,11 +296,6 @@ impl World {
         self.check_queues()?;
         self.invariants.schedules.check_cancelled()?;
         self.check_mirror()?;
-        for broker in 0..self.machines.len() {
-            let process = self.machines[broker].process.as_ref();
-            let found = process.and_then(|process| process.data_dir.partitions().ok());
-            self.invariants.deletion.check_end(broker, &found.unwrap_or_default())?;
-        }
         self.check_rounds()?;
         s16_definite::check_end(&self.history)
     }
