@@ -118,6 +118,10 @@ impl Client {
         self.software.get().is_some_and(|name| name.starts_with("synod "))
     }
 
+    pub(crate) fn is_franz_go(&self) -> bool {
+        self.software.get().is_some_and(|name| name.starts_with("kgo "))
+    }
+
     pub(crate) fn note_sent(&self, size: usize) {
         self.sent_size.add(size);
     }

@@ -100,9 +100,11 @@ impl Redirects {
 
 /// Whether a redirected client's request ends its connection. Requests to a coordinator or a share
 /// session get an error code instead, because franz-go would send them to the same broker again.
-pub(crate) fn ends_connection(api: ApiKey) -> bool {
+pub(crate) fn ends_connection(api: ApiKey, client: &Client) -> bool {
     match api {
-        ApiKey::PRODUCE | ApiKey::FETCH => true,
+        // After a reset, franz-go may back off for 8 s before it requests metadata. After an error
+        // code, Java keeps requesting it here.
+        ApiKey::PRODUCE | ApiKey::FETCH => !client.is_franz_go(),
         ApiKey::API_VERSIONS | ApiKey::SASL_HANDSHAKE | ApiKey::SASL_AUTHENTICATE => false,
         ApiKey::OFFSET_FETCH | ApiKey::LEAVE_GROUP => false,
         _ => !is_data_request(api),

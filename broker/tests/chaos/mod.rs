@@ -29,6 +29,7 @@ mod operator;
 mod outage;
 mod power_cut;
 mod probe;
+mod redirects;
 mod schedules;
 pub(crate) mod scrape;
 mod soak;

@@ -151,7 +151,7 @@ pub(crate) async fn start(context: &Context, frame: InboundFrame) -> Result<Pend
     if is_data_request(header.key()) {
         context.entry().note_data_request();
     }
-    if context.is_redirected() && ends_connection(header.key()) {
+    if context.is_redirected() && ends_connection(header.key(), context.entry()) {
         return Err(ApiError::Redirected);
     }
     let key = header.api_key;

@@ -1,12 +1,12 @@
 //! Leader hints (KIP-951) for clients that contacted the wrong broker. They save a Metadata
 //! request.
 
+use synod_node::metadata::{BrokerId, MetadataImage};
 use synod_wire::Str;
 use synod_wire::messages::produce::{LeaderIdAndEpoch, NodeEndpoint};
 
 use crate::context::Context;
 use crate::fetch_sessions::TopicKey;
-use synod_node::metadata::{BrokerId, MetadataImage};
 
 /// The leaders that one response names, and where they are reached.
 #[derive(Debug)]
@@ -20,12 +20,13 @@ impl<'a> CurrentLeaders<'a> {
         CurrentLeaders { context, endpoints: Vec::new() }
     }
 
-    /// The leader of a partition; none while it has none that is there.
+    /// The leader of a partition, unless it is lost or this broker may have missed its replacement.
     pub(crate) fn of(&mut self, topic: &TopicKey, partition: i32) -> LeaderIdAndEpoch {
         let image = self.context.image();
         let topic = topic.find(&image).zip(u32::try_from(partition).ok());
         let partition = topic.and_then(|(topic, index)| topic.partition(index));
-        let Some(partition) = partition.filter(|it| image.is_live(it.leader)) else {
+        let is_current = !self.context.is_redirected();
+        let Some(partition) = partition.filter(|it| is_current && image.is_live(it.leader)) else {
             return LeaderIdAndEpoch::default();
         };
         self.note(&image, partition.leader);

@@ -231,6 +231,9 @@ async fn check(
     if is_internal(topic) {
         return Err((ErrorCode::INVALID_TOPIC_EXCEPTION.into(), -1));
     }
+    if call.context.is_redirected() {
+        return Err((ErrorCode::NOT_LEADER_OR_FOLLOWER.into(), -1));
+    }
     taken_over(&call.context, &view, 0).await;
     if call.context.had_unhosted_batch() {
         view.note_missed_rejections();

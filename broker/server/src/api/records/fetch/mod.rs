@@ -294,6 +294,9 @@ async fn answer(
     if let Some(code) = limits.denied.get(&wanted.topic) {
         return Err(*code);
     }
+    if context.is_redirected() {
+        return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    }
     if let Some(view) = checked.view().filter(|_| limits.rack.is_none())
         && wanted.fetch_offset == wire_offset(view.high_watermark())
     {
