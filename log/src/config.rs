@@ -30,6 +30,7 @@ pub struct LogConfig {
     /// while the partition is written fast, and shrinks again while it is not.
     pub prepare_max_size: u32,
     /// Maximum bytes of batches that one sync may append to the [WAL](crate::wal). 0 disables that.
+    /// It is also the [operation size](crate::MIN_OPERATION_SIZE) that decides about zero-filling.
     pub carry_max_size: u32,
 }
 

@@ -98,3 +98,4 @@ pub use crate::sync::{JobPanicked, JobReport, SyncPool};
 pub use crate::transactions::{AbortedTransaction, LastMarker, Transactions};
 pub use crate::view::{LogView, Slice};
 pub use crate::wal::{Wal, WalError};
+pub use crate::write_policy::MIN_OPERATION_SIZE;

@@ -11,13 +11,6 @@ const SNAPSHOT_COST_FACTOR: u64 = 32;
 /// Approximate snapshot size per producer, in bytes.
 const SNAPSHOT_PRODUCER_SIZE: u64 = 160;
 
-/// Sync size in bytes from which zero-filling ahead costs more than it saves: it spares each sync a
-/// file size update, but doubles the bytes written.
-const BULK_SYNC_SIZE: u64 = 64 << 10;
-
-/// The same without a WAL, which is turned off to save writes: a full batch of the Java client.
-const BULK_SYNC_SIZE_WITHOUT_WAL: u64 = 15 << 10;
-
 /// Unit in bytes in which a log without readers is evicted from the page cache; less for small
 /// segments. The newest unit stays cached for a reader that is slightly behind.
 const EVICTION_SIZE: u64 = 8 << 20;
@@ -48,6 +41,11 @@ pub(crate) const UNUSED_TICKS: u32 = 60;
 /// Size of a WAL frame's parity, and of the aligned blocks of the file that it can repair: what a
 /// file system or a device loses at once.
 pub(crate) const BLOCK_SIZE: usize = 4096;
+
+/// The *operation size* is the most bytes that are worth writing twice to save one operation of the
+/// device. It is at least this, because a segment's sync also writes its last block again, and its
+/// inode.
+pub const MIN_OPERATION_SIZE: u64 = 2 * BLOCK_SIZE as u64;
 
 /// The protection of a WAL frame. Without any, corruption of the last frame looks like a torn
 /// write, which is harmless only if other brokers have its batches.
@@ -92,9 +90,12 @@ pub(crate) enum Preallocation {
 
 /// `sync_size` is the average size of the log's recent syncs, and `shares_syncs` is about the last
 /// one.
-pub(crate) fn preallocation(has_wal: bool, shares_syncs: bool, sync_size: u64) -> Preallocation {
-    let bulk_size = if has_wal { BULK_SYNC_SIZE } else { BULK_SYNC_SIZE_WITHOUT_WAL };
-    match (shares_syncs, sync_size < bulk_size) {
+pub(crate) fn preallocation(
+    shares_syncs: bool,
+    sync_size: u64,
+    operation_size: u64,
+) -> Preallocation {
+    match (shares_syncs, sync_size <= operation_size.max(MIN_OPERATION_SIZE)) {
         (true, _) => Preallocation::Reserve,
         (false, true) => Preallocation::ZeroFill,
         (false, false) => Preallocation::None,
@@ -102,8 +103,8 @@ pub(crate) fn preallocation(has_wal: bool, shares_syncs: bool, sync_size: u64) -
 }
 
 /// Reserving writes no zeros, so a busy log reaches further ahead than it would zero-fill.
-pub(crate) fn reserve_step(zero_fill_step: u64) -> u64 {
-    if zero_fill_step < BULK_SYNC_SIZE { zero_fill_step } else { 4 * zero_fill_step }
+pub(crate) fn max_preallocation(max_zero_fill: u32, shares_syncs: bool) -> u32 {
+    if shares_syncs { max_zero_fill.saturating_mul(4) } else { max_zero_fill }
 }
 
 /// The number of appended bytes that justifies a snapshot with this content.

@@ -140,11 +140,13 @@ impl Maintenance {
 
     /// Behind the WAL, space is reserved up to multiples of this.
     pub(crate) fn allocation_step(&self) -> u64 {
-        write_policy::reserve_step(u64::from(self.step).next_multiple_of(PREPARE_UNIT))
+        u64::from(self.step).next_multiple_of(PREPARE_UNIT)
     }
 
     fn double_step(&mut self, config: &LogConfig) {
-        self.step = self.step.saturating_mul(2).min(max_step(config)).max(PREPARE_UNIT as u32);
+        let most = write_policy::max_preallocation(config.prepare_max_size, self.shares_syncs);
+        let most = most.min(config.segment_size.get());
+        self.step = self.step.saturating_mul(2).min(most).max(PREPARE_UNIT as u32);
     }
 
     /// Drops the queued seals of segments that were removed or reopened.
@@ -167,10 +169,6 @@ impl Maintenance {
     fn is_idle(&self, kind: WorkKind) -> bool {
         !self.in_flight.contains(&kind)
     }
-}
-
-fn max_step(config: &LogConfig) -> u32 {
-    config.prepare_max_size.min(config.segment_size.get())
 }
 
 impl Log {
@@ -424,9 +422,12 @@ impl Log {
         }
         let size = self.active.size();
         let maintenance = &mut self.maintenance;
-        let has_wal = self.config.carry_max_size > 0;
-        let preallocation =
-            write_policy::preallocation(has_wal, maintenance.shares_syncs, maintenance.sync_size);
+        let operation_size = self.config.carry_max_size.into();
+        let preallocation = write_policy::preallocation(
+            maintenance.shares_syncs,
+            maintenance.sync_size,
+            operation_size,
+        );
         if size == 0
             || preallocation != Preallocation::ZeroFill
             || maintenance.short
@@ -434,7 +435,7 @@ impl Log {
         {
             return None;
         }
-        let step = u64::from(maintenance.step);
+        let step = u64::from(maintenance.step.min(self.config.prepare_max_size));
         let prepared_end = self.active.prepared_end();
         let limit = u64::from(self.config.segment_size.get()).next_multiple_of(PREPARE_UNIT);
         if prepared_end.saturating_sub(size) >= step / 2 || prepared_end >= limit {

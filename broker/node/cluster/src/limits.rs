@@ -5,8 +5,9 @@ use std::time::Duration;
 /// Fetch sessions kept for incremental fetches (KIP-227's default for a broker).
 pub const FETCH_SESSIONS: usize = 1000;
 
-/// Maximum bytes of batches in a sync that uses the shard's WAL, where they are written a second
-/// time. Matches the amount that Kafka's Java client has in flight to one partition.
+/// The [operation size](synod_log::MIN_OPERATION_SIZE) of a device that has bandwidth to spare, and
+/// so the largest sync that uses the WAL. Kafka's Java client has this much in flight to one
+/// partition.
 pub const WAL_APPEND_MAX_SIZE: u32 = 80 << 10;
 
 /// Capacity, in batches, that a shard's append queue keeps between turns.

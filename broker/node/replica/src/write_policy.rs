@@ -1,6 +1,7 @@
 //! The choices and thresholds of a shard's write path, as pure functions.
 //! docs/internals/storage.md has one table of them all.
 
+use synod_cluster::limits::WAL_APPEND_MAX_SIZE;
 use synod_log::jobs::SyncJob;
 use synod_log::key::PartitionKey;
 
@@ -13,6 +14,17 @@ pub enum Bottleneck {
     Latency,
     /// It cannot take every byte twice. One operation costs as much as this many bytes in the WAL.
     Bandwidth { operation_size: u64 },
+}
+
+impl Bottleneck {
+    /// The one rule for the size of a sync: whether its bytes cost no more than one operation.
+    pub fn is_small(self, size: u64) -> bool {
+        let operation_size = match self {
+            Bottleneck::Bandwidth { operation_size } => operation_size,
+            Bottleneck::None | Bottleneck::Latency => u64::MAX,
+        };
+        size <= operation_size.min(WAL_APPEND_MAX_SIZE.into())
+    }
 }
 
 /// How a log's new batches become durable.
@@ -32,9 +44,7 @@ pub(crate) fn sync_target(
     is_one_of_several: bool,
     bottleneck: Bottleneck,
 ) -> SyncTarget {
-    if let Bottleneck::Bandwidth { operation_size } = bottleneck
-        && usual_size() > operation_size
-    {
+    if matches!(bottleneck, Bottleneck::Bandwidth { .. }) && !bottleneck.is_small(usual_size()) {
         SyncTarget::Group
     } else if job.is_wal_eligible() && (is_one_of_several || job.is_sole_copy()) {
         SyncTarget::Wal

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use synod_cluster::limits::WAL_APPEND_MAX_SIZE;
 use synod_cluster::metadata::record::WAL_OVERLAP_LEVEL;
 use synod_log::jobs::{SyncDone, SyncJob};
 use synod_log::key::PartitionKey;
@@ -27,6 +26,10 @@ impl Shard {
     pub fn set_bottleneck(&mut self, bottleneck: Bottleneck, has_slow_syncs: bool) {
         self.calls().device_budget().set_slow(has_slow_syncs);
         self.syncs.bottleneck = bottleneck;
+    }
+
+    pub fn bottleneck(&self) -> Bottleneck {
+        self.syncs.bottleneck
     }
 
     #[deprecated(since = "0.3.0", note = "use `set_bottleneck`")]
@@ -57,7 +60,8 @@ impl Shard {
         }
         self.effects.syncs = jobs;
         if let [Sync::Log(key, job)] = &self.outputs.syncs[first..] {
-            self.syncs.overlapped = (job.size() <= WAL_APPEND_MAX_SIZE as usize).then_some(*key);
+            self.syncs.overlapped =
+                self.syncs.bottleneck.is_small(job.size() as u64).then_some(*key);
         }
         self.start_wal_round();
         self.start_group();

@@ -7,6 +7,8 @@
 
 use std::time::{Duration, Instant};
 
+use synod_log::MIN_OPERATION_SIZE;
+
 use super::write_policy::SLOW_SYNC;
 
 const PERIOD: Duration = Duration::from_secs(1);
@@ -16,9 +18,6 @@ const PERIOD_COUNT: u32 = 64;
 
 /// The baseline of the common cloud volumes.
 const OPERATIONS_PER_SECOND: u64 = 3_000;
-
-/// A segment's sync also writes its last block again, and its inode.
-const SYNC_OVERHEAD: u64 = 8 << 10;
 
 /// Shared by a broker's shards.
 #[derive(Debug, Default)]
@@ -73,7 +72,7 @@ impl Bandwidth {
             let began = Some((now, written_size));
             *self = Bandwidth { latency, began, limit, age, backoff, ..Bandwidth::default() };
         }
-        self.limit.map(|it| (it / OPERATIONS_PER_SECOND / 2).max(SYNC_OVERHEAD))
+        self.limit.map(|it| (it / OPERATIONS_PER_SECOND / 2).max(MIN_OPERATION_SIZE))
     }
 
     fn end_period(&mut self, took: Duration, size: u64) {

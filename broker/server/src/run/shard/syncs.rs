@@ -45,7 +45,7 @@ impl EventLoop {
 
     /// Starts the turn's syncs, or keeps a single one for [`EventLoop::sync_here`].
     pub(super) fn start_syncs(&mut self) {
-        let syncs = &mut self.shard.outputs().syncs;
+        let (bottleneck, syncs) = (self.shard.bottleneck(), &mut self.shard.outputs().syncs);
         if syncs.is_empty() {
             return;
         }
@@ -53,7 +53,9 @@ impl EventLoop {
         let groups = syncs.iter().filter(|it| matches!(it, Sync::Group(_)));
         self.syncs.group_size += groups.map(Sync::size).sum::<usize>();
         let is_alone = syncs.len() == 1 && self.syncs.out == 0;
-        if self.syncs.times.choose(is_alone, size, Instant::now()) == SyncThread::Shard {
+        if self.syncs.times.choose(is_alone, bottleneck.is_small(size as u64), Instant::now())
+            == SyncThread::Shard
+        {
             self.syncs.lone = syncs.pop();
         }
         if !syncs.is_empty() {

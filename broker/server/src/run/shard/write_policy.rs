@@ -11,9 +11,6 @@ use std::time::{Duration, Instant};
 /// A sync may run on the shard's own thread if recent syncs took at most this long.
 const QUICK_SYNC: Duration = Duration::from_micros(300);
 
-/// Most unsynced bytes for a sync that runs on the shard's own thread.
-const QUICK_SYNC_SIZE: usize = 128 << 10;
-
 /// If no sync is quicker than this, the syncs of a file may overlap.
 pub(super) const SLOW_SYNC: Duration = Duration::from_millis(1);
 
@@ -36,8 +33,8 @@ pub(super) struct SyncTimes {
 
 impl SyncTimes {
     /// Chooses the thread for a turn's syncs. `is_alone`: there is one, and none is in flight.
-    pub(super) fn choose(&mut self, is_alone: bool, size: usize, now: Instant) -> SyncThread {
-        match self.are_rare(now) && is_alone && self.are_quick() && size <= QUICK_SYNC_SIZE {
+    pub(super) fn choose(&mut self, is_alone: bool, is_small: bool, now: Instant) -> SyncThread {
+        match self.are_rare(now) && is_alone && self.are_quick() && is_small {
             true => SyncThread::Shard,
             false => SyncThread::Pool,
         }
