@@ -54,12 +54,12 @@ impl Bandwidth {
     /// Whether the device has the latency of a network volume. Only WAL syncs show that reliably: a
     /// segment's sync may find that the kernel has written everything.
     pub(super) fn is_remote(&self) -> Option<bool> {
-        self.latency.map(|it| it >= SLOW_SYNC / 2)
+        self.latency.map(|it| it >= SLOW_SYNC)
     }
 
     /// Whether syncs of this duration spend most of it in a queue.
     pub(super) fn is_queued(&self, took: Duration) -> bool {
-        self.latency.is_some_and(|it| took > 3 * it.max(SLOW_SYNC))
+        self.latency.is_some_and(|it| took > 3 * it.max(2 * SLOW_SYNC))
     }
 
     /// If bandwidth is the bottleneck, the size of batches that take as long in the WAL and in

@@ -34,13 +34,14 @@ impl EventLoop {
         bandwidth.note_group(std::mem::take(group_size));
         bandwidth.note_sync(took, is_of_wal);
 
+        let is_slow = bandwidth.is_remote().unwrap_or(times.are_slow());
         let is_queued = times.recent.is_some_and(|it| bandwidth.is_queued(it));
         let bottleneck = match bandwidth.operation_size(Instant::now(), written_size()) {
             Some(operation_size) => Bottleneck::Bandwidth { operation_size },
-            None if times.are_slow() && !is_queued => Bottleneck::Latency,
+            None if is_slow && !is_queued => Bottleneck::Latency,
             None => Bottleneck::None,
         };
-        self.shard.set_bottleneck(bottleneck, bandwidth.is_remote().unwrap_or(times.are_slow()));
+        self.shard.set_bottleneck(bottleneck, is_slow);
     }
 
     /// Starts the turn's syncs, or keeps a single one for [`EventLoop::sync_here`].

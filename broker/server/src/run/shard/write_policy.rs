@@ -8,11 +8,8 @@
 
 use std::time::{Duration, Instant};
 
-/// A sync may run on the shard's own thread if recent syncs took at most this long.
-const QUICK_SYNC: Duration = Duration::from_micros(300);
-
-/// If no sync is quicker than this, the syncs of a file may overlap.
-pub(super) const SLOW_SYNC: Duration = Duration::from_millis(1);
+/// Separates local disks from network volumes. Quicker syncs may run inline, and slower ones overlap.
+pub(super) const SLOW_SYNC: Duration = Duration::from_micros(500);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SyncThread {
@@ -53,7 +50,7 @@ impl SyncTimes {
     }
 
     fn are_quick(&self) -> bool {
-        self.recent.is_some_and(|recent| recent <= QUICK_SYNC)
+        self.recent.is_some_and(|recent| recent < SLOW_SYNC)
     }
 
     /// Records a sync request. Returns whether requests are so infrequent that usually no sync is
@@ -71,7 +68,7 @@ mod tests {
     #[test]
     fn back_to_back_syncs_do_not_count_as_rare() {
         let mut syncs = SyncTimes::default();
-        let (took, begun) = (QUICK_SYNC / 3, Instant::now());
+        let (took, begun) = (SLOW_SYNC / 3, Instant::now());
         syncs.note(took);
         assert!(syncs.are_rare(begun), "the first one");
         assert!(!syncs.are_rare(begun + took * 2));
@@ -94,12 +91,12 @@ mod tests {
     fn one_slow_sync_disables_inline_syncs_until_several_are_fast() {
         let mut syncs = SyncTimes::default();
         assert!(!syncs.are_quick(), "nothing is known yet");
-        syncs.note(QUICK_SYNC / 3);
+        syncs.note(SLOW_SYNC / 3);
         assert!(syncs.are_quick());
-        syncs.note(QUICK_SYNC * 10);
+        syncs.note(SLOW_SYNC * 10);
         assert!(!syncs.are_quick());
         for _ in 0..20 {
-            syncs.note(QUICK_SYNC / 3);
+            syncs.note(SLOW_SYNC / 3);
         }
         assert!(syncs.are_quick());
     }
