@@ -13,8 +13,8 @@ const BUSY_MS: u64 = 1000;
 /// The ratio of all time to that of background steps.
 const SHARE: u64 = 5;
 
-/// A step that a stalled disk has held up counts only this long.
-const MAX_STEP_MS: u64 = 500;
+/// A step counts for at most this long, and no acknowledgement waits longer for the next one.
+pub const MAX_STEP_MS: u64 = 250;
 
 /// Shared by all threads of a broker. Times are monotonic.
 #[derive(Debug, Default)]

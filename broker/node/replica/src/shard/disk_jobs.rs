@@ -7,15 +7,9 @@ use synod_log::jobs::BackgroundJob;
 use synod_log::key::PartitionKey;
 
 use super::{Shard, Sync, Work};
-use crate::device_budget::DeviceBudget;
+use crate::device_budget::{DeviceBudget, MAX_STEP_MS};
 use crate::metadata_quorum::METADATA_KEY;
 use crate::partition::{ChangeDone, Partition, PartitionError, ReadJob};
-
-/// Batches that stay undecided for this long are waiting for the lagging follower.
-const STALL_MS: u64 = 250;
-
-/// Longest wait for a follower to sync one step of its catch-up.
-const ACKNOWLEDGEMENT_MS: u64 = 1000;
 
 #[derive(Debug, Default)]
 pub(super) struct DiskJobs {
@@ -57,7 +51,7 @@ impl<J> Paced<J> {
             return None;
         }
         if let Some(began_ms) = self.began_ms {
-            self.due_ms = began_ms + ACKNOWLEDGEMENT_MS;
+            self.due_ms = began_ms + MAX_STEP_MS;
             if now_ms >= self.due_ms || !is_in_use() {
                 (self.due_ms, self.began_ms) = (budget.charge(began_ms, now_ms), None);
             }
@@ -95,7 +89,7 @@ impl CatchUp {
     fn is_urgent(&self, partition: &Partition, now_ms: u64) -> bool {
         let view = partition.view();
         partition.awaits_read()
-            || now_ms >= self.since_ms + STALL_MS && view.high_watermark() < self.end
+            || now_ms >= self.since_ms + MAX_STEP_MS && view.high_watermark() < self.end
             || view.log_end() > self.end
                 && 2 * view.log().size_from(self.end) >= self.job.size as u64
     }

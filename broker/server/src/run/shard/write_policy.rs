@@ -8,7 +8,8 @@
 
 use std::time::{Duration, Instant};
 
-/// Separates local disks from network volumes. Quicker syncs may run inline, and slower ones overlap.
+/// Separates local disks from network volumes. Quicker syncs may run inline, and slower ones
+/// overlap.
 pub(super) const SLOW_SYNC: Duration = Duration::from_micros(500);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

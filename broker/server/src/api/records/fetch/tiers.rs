@@ -4,7 +4,7 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use synod_log::{AbortedTransaction, LogError, LogView, Slice};
-use synod_node::device_budget::DeviceBudget;
+use synod_node::device_budget::{DeviceBudget, MAX_STEP_MS};
 use synod_node::partition::{LogReader, RemoteSlice, Seek};
 
 use super::batches;
@@ -15,8 +15,7 @@ use crate::limits::COLD_READ_AHEAD;
 /// Nor does it get more from a contended device.
 const REMOTE_RESPONSE_SIZE: usize = 8 << 20;
 
-/// These keep the pauses of a large response far below a client's timeout.
-const MAX_PAUSE: Duration = Duration::from_millis(200);
+/// Keeps the pauses of a large response far below a client's timeout.
 const SLOW_READ_SIZE: usize = 1 << 20;
 
 /// The remaining size limit of a response. If `first` is set, one batch may exceed every limit, so
@@ -110,7 +109,8 @@ async fn load_slowly(log: &LogView, from: u64, size: usize, used: usize) {
     let (cold, began, end) = (log.clone(), Instant::now(), log.end());
     // The following read reports an error.
     let _ = tokio::task::spawn_blocking(move || cold.load_in_background(from, size)).await;
-    let (took, growth) = (began.elapsed().min(MAX_PAUSE), size / 8 / (1 + used / size.max(1)));
+    let took = began.elapsed().min(Duration::from_millis(MAX_STEP_MS));
+    let growth = size / 8 / (1 + used / size.max(1));
     for _ in 0..3 {
         if log.end() <= end || log.size_from(end) < growth as u64 {
             tokio::time::sleep(took).await;
