@@ -28,9 +28,6 @@ pub(crate) const SEGMENT_SYNC_SIZE: u64 = 1 << 20;
 /// How many logs of one WAL may sync their segments at once.
 pub(crate) const SEGMENT_SYNC_COUNT: usize = 2;
 
-/// Number of synced logs at which their marks are journaled even though the run has not ended.
-pub(crate) const MARK_GROUP: usize = 16;
-
 /// Maximum number of syncs in flight for one file: one for each request of a Java producer.
 pub(crate) const MOST_SYNCS: usize = 5;
 

@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use crate::key::PartitionKey;
-use crate::write_policy::{MARK_GROUP, SEGMENT_SYNC_COUNT};
+use crate::write_policy::SEGMENT_SYNC_COUNT;
 
 /// Runs of segment syncs: each syncs its logs first, then has all their marks journaled together.
 #[derive(Debug, Default)]
@@ -12,7 +12,9 @@ pub(super) struct SegmentSyncs {
     waiting: VecDeque<PartitionKey>,
     is_waiting: BTreeSet<PartitionKey>,
     in_progress: BTreeSet<PartitionKey>,
-    synced: Vec<PartitionKey>,
+    /// The partitions that the run still waits for.
+    run: BTreeSet<PartitionKey>,
+    synced: BTreeSet<PartitionKey>,
 }
 
 impl SegmentSyncs {
@@ -20,10 +22,20 @@ impl SegmentSyncs {
         self.waiting.is_empty() && self.in_progress.is_empty() && self.synced.is_empty()
     }
 
-    /// Adds partitions whose segments are to be synced.
+    /// Adds partitions to the run.
     pub(super) fn begin(&mut self, keys: impl Iterator<Item = PartitionKey>) {
+        for key in keys {
+            self.run.insert(key);
+            self.add(key);
+        }
+    }
+
+    /// Adds a partition that no mark waits for.
+    pub(super) fn add(&mut self, key: PartitionKey) {
         // Both files of a WAL may hold something of the same partition.
-        self.waiting.extend(keys.filter(|key| self.is_waiting.insert(*key)));
+        if self.is_waiting.insert(key) {
+            self.waiting.push_back(key);
+        }
     }
 
     /// The next partition, unless enough are in flight.
@@ -39,15 +51,15 @@ impl SegmentSyncs {
 
     pub(super) fn handle_segments_synced(&mut self, key: PartitionKey) {
         if self.in_progress.remove(&key) {
-            self.synced.push(key);
+            self.run.remove(&key);
+            self.synced.insert(key);
         }
     }
 
-    /// Takes the synced partitions once the run ends or a group is full: under load it may not end.
+    /// Takes the synced partitions once the run has ended. Only all of its marks free a file.
     pub(super) fn poll_marks(&mut self) -> Vec<PartitionKey> {
-        let is_over = self.waiting.is_empty() && self.in_progress.is_empty();
-        if is_over || self.synced.len() >= MARK_GROUP {
-            std::mem::take(&mut self.synced)
+        if self.run.is_empty() {
+            Vec::from_iter(std::mem::take(&mut self.synced))
         } else {
             Vec::new()
         }
@@ -69,5 +81,19 @@ mod tests {
         }
         assert_eq!(segment_syncs.poll(), None);
         assert_eq!(segment_syncs.poll_marks(), [key(1), key(2)]);
+    }
+
+    #[test]
+    fn marks_wait_for_their_run_but_not_for_later_syncs() {
+        let key = |partition| PartitionKey { topic: [7; 16], partition };
+        let mut segment_syncs = SegmentSyncs::default();
+        segment_syncs.begin((0..40).map(key));
+        for _ in 0..40 {
+            assert_eq!(segment_syncs.poll_marks(), []);
+            let synced = segment_syncs.poll().unwrap();
+            segment_syncs.handle_segments_synced(synced);
+            segment_syncs.add(synced);
+        }
+        assert_eq!(segment_syncs.poll_marks(), Vec::from_iter((0..40).map(key)));
     }
 }

@@ -36,7 +36,7 @@ impl Wal {
             && held.size >= SEGMENT_SYNC_SIZE.min(self.file_size / 4)
         {
             held.size = 0;
-            self.segment_syncs.begin([key].into_iter());
+            self.segment_syncs.add(key);
         }
     }
 
