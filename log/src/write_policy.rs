@@ -15,9 +15,6 @@ const SNAPSHOT_PRODUCER_SIZE: u64 = 160;
 /// segments. The newest unit stays cached for a reader that is slightly behind.
 const EVICTION_SIZE: u64 = 8 << 20;
 
-/// From this size on, a frame takes less CPU time if it bypasses the page cache.
-pub(crate) const MIN_DIRECT_SIZE: usize = 32 << 10;
-
 /// Idle ticks after which a partition's segments are synced even if the WAL has free space.
 pub(crate) const QUIET_TICKS: u64 = 5;
 
@@ -70,8 +67,9 @@ pub(crate) enum FrameWrite {
     Direct,
 }
 
-pub(crate) fn frame_write(size: usize) -> FrameWrite {
-    if size < MIN_DIRECT_SIZE { FrameWrite::Buffered } else { FrameWrite::Direct }
+/// Frames are padded to whole blocks unless their batches take less than one.
+pub(crate) fn frame_write(end: u64) -> FrameWrite {
+    if end.is_multiple_of(BLOCK_SIZE as u64) { FrameWrite::Direct } else { FrameWrite::Buffered }
 }
 
 /// How the active segment gets the space ahead of its end.

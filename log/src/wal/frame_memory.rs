@@ -2,7 +2,7 @@
 //! segments.
 //!
 //! Large frames lie back to back in huge pages. The system then hands a direct write to the device
-//! as one piece, instead of one forevery 4 KiB.
+//! as one piece, instead of one for every 4 KiB.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 
 use crate::mmap::HugePage;
-use crate::write_policy::{BLOCK_SIZE, FrameWrite, UNUSED_TICKS, frame_write};
+use crate::write_policy::{BLOCK_SIZE, UNUSED_TICKS};
 
 /// The memory of one WAL's frames.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ impl FrameMemory {
     /// Passes at least `most` bytes, not necessarily zeroed, to `write`, and returns as many as it
     /// reports written. They are block-aligned if `most` is large enough for a direct write.
     pub(super) fn fill(&mut self, most: usize, write: impl FnOnce(&mut [u8]) -> usize) -> Bytes {
-        let is_large = frame_write(most) == FrameWrite::Direct;
+        let is_large = most >= BLOCK_SIZE;
         self.is_last_in_page = is_large && self.find_page(most).is_some();
         if let Some((page, unused_ticks)) = self.pages.last_mut().filter(|_| self.is_last_in_page) {
             *unused_ticks = 0;
@@ -101,7 +101,6 @@ impl Drop for Allocation {
 mod tests {
     use super::*;
     use crate::random::Random;
-    use crate::write_policy::MIN_DIRECT_SIZE;
 
     fn frame(memory: &mut FrameMemory, size: usize, byte: u8) -> Bytes {
         memory.fill(size + 100, |out| {
@@ -121,7 +120,7 @@ mod tests {
                 let size = random.index(most) + 1;
                 let bytes = frame(&mut memory, size, byte);
                 let is_aligned = bytes.as_ptr().addr().is_multiple_of(BLOCK_SIZE);
-                assert!(is_aligned || size < MIN_DIRECT_SIZE, "seed {seed}");
+                assert!(is_aligned || size < BLOCK_SIZE, "seed {seed}");
                 if memory.may_keep_last() {
                     kept.push((bytes, size, byte));
                 } else {

@@ -43,12 +43,12 @@ impl WalRound {
     }
 
     fn write(&self) -> io::Result<()> {
-        if frame_write(self.bytes.len()) == FrameWrite::Direct {
+        let (end, block) = (self.position + self.bytes.len() as u64, BLOCK_SIZE as u64);
+        if frame_write(end) == FrameWrite::Direct {
             return self.file.write_direct(&self.bytes, self.position);
         }
         // An earlier direct write has dropped the cached pages, and the system would read a block
         // that is only written in part. So the first write to a block fills it.
-        let (end, block) = (self.position + self.bytes.len() as u64, BLOCK_SIZE as u64);
         let begins_block = self.position.next_multiple_of(block) < end;
         let filled_end = if begins_block { end.next_multiple_of(block) } else { end };
         let zeros = &ZEROS[..(filled_end.min(self.prepared_end) - end) as usize];

@@ -4,7 +4,6 @@ use super::*;
 use crate::mmap::HugePage;
 use crate::random::Random;
 use crate::wal::WalRound;
-use crate::write_policy::MIN_DIRECT_SIZE;
 
 struct Lab {
     disk: MemoryStorage,
@@ -198,14 +197,14 @@ fn segments_are_synced_long_before_the_file_is_full() {
 #[test]
 fn large_frames_are_aligned_for_a_direct_write() {
     let mut lab = Lab::with_file_size(1 << 20);
-    let direct = MIN_DIRECT_SIZE / corpus_batch().len();
-    for count in (MANY + 20..MANY + 30).chain((direct - 90..direct + 10).step_by(9)) {
+    let more = 8 * BLOCK_SIZE / corpus_batch().len();
+    for count in (MANY + 20..MANY + 30).chain((more - 90..more + 10).step_by(9)) {
         let job = lab.append(count);
         let round = lab.round(job);
         let numbers = [round.bytes.len(), round.position as usize];
         assert_eq!(numbers.map(|it| it % BLOCK_SIZE), [0; 2], "{count} batches");
         let is_aligned = round.bytes.as_ptr().addr().is_multiple_of(BLOCK_SIZE);
-        assert!(is_aligned || round.bytes.len() < MIN_DIRECT_SIZE, "{count} batches");
+        assert!(is_aligned, "{count} batches");
         lab.finish(round.run());
     }
 }
