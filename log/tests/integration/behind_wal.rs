@@ -108,7 +108,7 @@ fn a_segment_behind_the_wal_grows_in_steps_that_follow_its_load() {
         sizes.push(fixture.content().len() >> 10);
     }
     sizes.dedup();
-    assert_eq!(sizes, [14, 29, 48, 64, 96, 256, 512, 1024, 2048, 3072]);
+    assert_eq!(sizes, [14, 29, 48, 64, 96, 128, 256, 512, 1024, 2048, 3072]);
 
     (0..10).for_each(|second| fixture.log.tick(second * 1000));
     while fixture.content().len() == 3072 << 10 {
@@ -168,8 +168,8 @@ fn buffers_are_written_when_their_frames_exceed_the_memory_limit() {
         fixture.batches.len() - fixture.written_count()
     });
     let buffered: Vec<_> = buffered.collect();
-    // A frame takes 24 kB with its parity and padding.
-    assert_eq!(buffered[2..57], [1, 2, 3, 4, 0].repeat(11));
+    // A frame takes 28 kB with its parity, padding and alignment.
+    assert_eq!(buffered[2..58], [1, 2, 3, 0].repeat(14));
 }
 
 #[test]
