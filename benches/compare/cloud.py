@@ -50,7 +50,14 @@ min.insync.replicas=2
 class Zones:
     """Three brokers of Synod, or of Kafka if there is no `binary`."""
 
-    def __init__(self, stack: ExitStack, volumes: list[Volume], name: str, binary: Path | None):
+    def __init__(
+        self,
+        stack: ExitStack,
+        volumes: list[Volume],
+        name: str,
+        binary: Path | None,
+        shards: int | None,
+    ):
         self.volumes, work = volumes, volumes[0].path.parent
         self.data = [it.path / "data" for it in volumes]
         for path in self.data:
@@ -64,6 +71,8 @@ class Zones:
             start_hardware(stack, work, "delay", proxy, peer, ONE_WAY_US)
         self.commands = [self.synod(it, binary) if binary else self.kafka(it) for it in range(3)]
         self.environment = serve.environment(binary) if binary else None
+        if self.environment and shards:
+            self.environment["SYNOD_SHARDS"] = str(shards)
         self.ready = "synod ready" if binary else "Kafka Server started"
         self.start(0, 1, 2)
 
@@ -184,7 +193,7 @@ class Comparison:
 
     def run(self, name: str, binary: Path | None) -> None:
         with ExitStack() as stack:
-            zones = Zones(stack, self.volumes, name, binary)
+            zones = Zones(stack, self.volumes, name, binary, self.options.shards)
             warm = min(self.options.warm, 4) if binary else self.options.warm
             progress(f"warming {name} for {warm} s")
             rate = int(self.limits.bytes_per_second / 2 / 1024)
@@ -208,6 +217,7 @@ def main() -> None:
     add("--cases", nargs="+", choices=cases, default=cases)
     add("--partitions", nargs="+", type=int, default=[12, 100])
     add("--scale", type=float, default=0.2, help="multiply 125 MB/s and 3,000 operations/s (0.2)")
+    add("--shards", type=int, help="give each Synod broker this many shards (one for each core)")
     add("--warm", type=float, default=60, help="warm Kafka for this many s (60)")
     add("--ramp-up", type=float, default=8, help="fill the page cache for this many s (8)")
     add("--seconds", type=float, default=10, help="measure this long (10)")
