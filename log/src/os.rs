@@ -365,6 +365,7 @@ impl File for OsFile {
         if range.start > range.end {
             return Err(invalid("a range that ends before it starts"));
         }
+        WRITTEN_SIZE.fetch_add(range.end - range.start, Ordering::Relaxed);
         self.write_up_to(range.end, || write_zeros(&self.file, range))
     }
 

@@ -19,6 +19,7 @@ use synod_node::partition::{Copies, OpenError, Past};
 use synod_node::shard::{CompactionTurn, CopyBudgets, purge_deleted};
 
 use super::ServeError;
+use super::shard::group_commit::GroupCommits;
 use super::storage::Storage;
 use crate::metrics::Metrics;
 use crate::peers::Peers;
@@ -80,6 +81,7 @@ pub(super) fn open_storage(
     let storage = Storage {
         data_dir,
         journal: opened.journal,
+        group_commits: GroupCommits::new(pool.clone()),
         pool,
         recovered: Arc::new(opened.partitions),
         wal_salt: u128::from_be_bytes(random_id()?) as u64,

@@ -12,6 +12,7 @@ use synod_node::config::Config;
 use synod_node::shard::{CompactionTurn, CopyBudgets};
 
 use super::shard::bandwidth::Bandwidth;
+use super::shard::group_commit::GroupCommits;
 
 /// The data directory in use; shared by all shards.
 #[derive(Clone, Debug)]
@@ -19,6 +20,7 @@ pub(super) struct Storage {
     pub(super) data_dir: Arc<DataDir>,
     pub(super) journal: Journal,
     pub(super) pool: Arc<SyncPool>,
+    pub(super) group_commits: Arc<GroupCommits>,
     /// What the journal held of each partition when this start opened it.
     pub(super) recovered: Arc<BTreeMap<PartitionKey, PartitionDurable>>,
     /// Random: WAL entries of an earlier incarnation are not taken for this one's.

@@ -453,7 +453,10 @@ impl Process {
         self.shard.handle_done(done)
     }
 
-    fn run(&mut self, job: Job) -> Done {
+    fn run(&mut self, mut job: Job) -> Done {
+        if let Job::Sync(Sync::Group(jobs)) = &mut job {
+            self.shard.extend_group(jobs);
+        }
         let _other_thread = waiting::allow();
         match job {
             Job::Sync(sync) => sync.run(),

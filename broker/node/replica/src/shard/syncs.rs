@@ -102,10 +102,15 @@ impl Shard {
         let mut jobs =
             Vec::from_iter(waiting.drain(..group_size(last_group.len()).min(waiting.len())));
         *last_group = jobs.iter().map(|it| it.0).collect();
-        for (key, job) in &mut jobs {
+        self.extend_group(&mut jobs);
+        self.outputs.syncs.push(Sync::Group(jobs));
+    }
+
+    /// Makes a group that has not begun cover the batches that were appended meanwhile.
+    pub fn extend_group(&mut self, jobs: &mut [(PartitionKey, SyncJob)]) {
+        for (key, job) in jobs {
             self.partitions.activate(key).into_iter().for_each(|it| it.extend_sync(job));
         }
-        self.outputs.syncs.push(Sync::Group(jobs));
     }
 
     fn overlap_segment_syncs(&mut self) {

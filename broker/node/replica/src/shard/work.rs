@@ -15,6 +15,7 @@ use crate::host::{Load, Loaded};
 use crate::metadata_quorum::{MetadataConfig, OpenedMetadata, open_metadata};
 use crate::partition::open::{OpenError, Opened, Past, ToOpen, open_partitions};
 use crate::partition::{ChangeDone, ChangeJob, ReadJob};
+use crate::write_policy::Bottleneck;
 
 /// A job that syncs data to disk.
 #[derive(Debug)]
@@ -86,6 +87,15 @@ impl Sync {
             Sync::Round(_) => 0,
             // Not known, so it counts as large.
             Sync::Change(..) => 1 << 30,
+        }
+    }
+
+    /// Whether its bytes go to the WAL, or are few enough to overwrite preallocated zeros.
+    pub fn is_written_twice(&self) -> bool {
+        match self {
+            Sync::Log(_, job) => Bottleneck::None.is_small(job.size() as u64),
+            Sync::Round(_) => true,
+            Sync::Group(_) | Sync::Change(..) => false,
         }
     }
 

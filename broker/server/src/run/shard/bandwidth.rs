@@ -1,9 +1,9 @@
 //! Decides whether the device has the bandwidth to write small batches twice.
 //!
-//! When WAL syncs queue up, the broker's write rate is taken for the device's bandwidth, and larger
-//! syncs bypass the WAL. That lasts only while the WAL would need more than this bandwidth for the
-//! same batches. So a wrong estimate, for example on a machine that lacks CPU time, corrects
-//! itself.
+//! When the syncs of such batches queue up, the broker's write rate is taken for the device's
+//! bandwidth, and larger syncs bypass the WAL. That lasts only while the WAL would need more than
+//! this bandwidth for the same batches. So a wrong estimate, for example on a machine that lacks
+//! CPU time, corrects itself.
 
 use std::time::{Duration, Instant};
 
@@ -27,8 +27,9 @@ pub(in crate::run) struct Bandwidth {
     /// When the period began, and the bytes written until then.
     began: Option<(Instant, u64)>,
     sync_time: Duration,
-    wal_time: Duration,
-    wal_count: u32,
+    /// The syncs whose bytes are written twice.
+    small_time: Duration,
+    small_count: u32,
     /// Bytes of this period that have bypassed the WAL.
     saved_size: u64,
     /// Bytes per second, while it is the bottleneck.
@@ -39,12 +40,15 @@ pub(in crate::run) struct Bandwidth {
 }
 
 impl Bandwidth {
-    pub(super) fn note_sync(&mut self, took: Duration, is_of_wal: bool) {
+    pub(super) fn note_sync(&mut self, took: Duration, is_written_twice: bool) {
         self.sync_time += took;
-        if is_of_wal {
-            self.latency = Some(self.latency.map_or(took, |it| it.min(took)));
-            (self.wal_time, self.wal_count) = (self.wal_time + took, self.wal_count + 1);
+        if is_written_twice {
+            (self.small_time, self.small_count) = (self.small_time + took, self.small_count + 1);
         }
+    }
+
+    pub(super) fn note_wal_sync(&mut self, took: Duration) {
+        self.latency = Some(self.latency.map_or(took, |it| it.min(took)));
     }
 
     pub(super) fn note_group(&mut self, size: usize) {
@@ -59,7 +63,7 @@ impl Bandwidth {
 
     /// Whether syncs of this duration spend most of it in a queue.
     pub(super) fn is_queued(&self, took: Duration) -> bool {
-        self.latency.is_some_and(|it| took > 3 * it.max(2 * SLOW_SYNC))
+        took > 3 * self.latency.unwrap_or_default().max(2 * SLOW_SYNC)
     }
 
     /// If bandwidth is the bottleneck, the size of batches that take as long in the WAL and in
@@ -77,11 +81,16 @@ impl Bandwidth {
 
     fn end_period(&mut self, took: Duration, size: u64) {
         let demand = ((size + self.saved_size) as f64 / took.as_secs_f64()) as u64;
-        let is_saturated =
-            self.sync_time > took * 3 / 4 && self.is_queued(self.wal_time / self.wal_count.max(1));
-        self.age = self.age.saturating_add(1);
+        let is_saturated = self.sync_time > took * 3 / 4
+            && self.is_queued(self.small_time / self.small_count.max(1));
         tracing::debug!(demand, is_saturated, state = ?self, "measured the device");
-        // Producers that the WAL has held back must be clearly faster at once.
+        // A network volume takes seconds to write what was queued. Only then does the gain show.
+        if is_saturated && self.limit.is_some() && self.age == 0 && self.is_remote() != Some(false)
+        {
+            return;
+        }
+        self.age = self.age.saturating_add(1);
+        // Producers that the WAL has held back must then be clearly faster.
         let has_failed = self.age == 1 && self.limit > Some(demand * 4 / 5);
         match self.limit {
             None if is_saturated && self.age > self.backoff => {
@@ -106,7 +115,7 @@ mod tests {
     /// The number of 1,000 seconds without the WAL, which takes 60 MB/s in syncs of this duration.
     fn seconds_without_wal(latency_ms: u64, sync_ms: u64, rate_without: u64) -> usize {
         let (mut bandwidth, start, mut written) = (Bandwidth::default(), Instant::now(), 0);
-        bandwidth.note_sync(Duration::from_millis(latency_ms), true);
+        bandwidth.note_wal_sync(Duration::from_millis(latency_ms));
         let bypasses = |second: &u32| {
             let size = bandwidth.operation_size(start + *second * PERIOD, written);
             assert!(size.is_none_or(|it| it == 20_000));
@@ -127,5 +136,15 @@ mod tests {
         assert!(seconds_without_wal(1, 10, 62_000_000) < 25, "it is hardly faster");
         assert_eq!(seconds_without_wal(1, 2, 100_000_000), 0, "the device is not saturated");
         assert_eq!(seconds_without_wal(8, 10, 100_000_000), 0, "the device has a high latency");
+    }
+
+    #[test]
+    fn attempt_is_judged_only_when_small_syncs_no_longer_queue() {
+        let (mut bandwidth, start) = (Bandwidth::default(), Instant::now());
+        let bypasses = [0, 1, 2, 3, 4].map(|second| {
+            bandwidth.note_sync(PERIOD, second < 4);
+            bandwidth.operation_size(start + second * PERIOD, u64::from(second) << 20).is_some()
+        });
+        assert_eq!(bypasses, [false, true, true, true, false]);
     }
 }

@@ -245,10 +245,15 @@ impl EventLoop {
 
     pub(super) fn handle_event(&mut self, event: Event) -> Result<(), PartitionError> {
         match event {
-            Event::Synced(report) => {
-                self.note_sync(report.took, matches!(report.result, Ok(Done::Wal(_))));
+            Event::Synced { report, is_written_twice } => {
+                let is_of_wal = matches!(report.result, Ok(Done::Wal(_)));
+                self.note_sync(report.took, is_of_wal, is_written_twice);
                 self.broker.metrics().syncs.record(report.took);
                 self.shard.handle_done(report.result?)
+            }
+            Event::GroupCommit(commit) => {
+                self.join_commit(&commit);
+                Ok(())
             }
             Event::Done(done) => self.shard.handle_done(done?),
             Event::Journaled(records, result) => self.shard.handle_journaled(records, result),

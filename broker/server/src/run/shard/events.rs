@@ -1,18 +1,21 @@
 //! Completion events that other threads send to a shard.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 
 use synod_log::journal::{JournalError, JournalRecord};
 use synod_log::sync::{JobPanicked, JobReport};
-
 use synod_node::shard::Done;
+
+use super::group_commit::GroupCommit;
 
 /// The result of a job that ran on another thread.
 #[derive(Debug)]
 pub(super) enum Event {
     /// A sync returned.
-    Synced(JobReport<Done>),
+    Synced { report: JobReport<Done>, is_written_twice: bool },
+    /// The shard's sync group may begin.
+    GroupCommit(Arc<GroupCommit>),
     /// Other work is done.
     Done(Result<Done, JobPanicked>),
     /// A journal write is durable, or has failed permanently.

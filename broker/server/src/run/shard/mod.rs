@@ -4,6 +4,7 @@ pub(super) mod bandwidth;
 mod control;
 mod event_loop;
 mod events;
+pub(super) mod group_commit;
 mod kinds;
 mod syncs;
 mod thread;

@@ -10,6 +10,7 @@ use synod_node::shard::{Bottleneck, Sync};
 
 use super::event_loop::EventLoop;
 use super::events::Event;
+use super::group_commit::{GroupCommit, Jobs};
 use super::write_policy::{SyncThread, SyncTimes};
 
 /// The syncs of one shard.
@@ -20,22 +21,28 @@ pub(super) struct Syncs {
     lone: Option<Sync>,
     /// Number of syncs in flight. A further sync would queue behind them on the disk.
     out: usize,
+    /// The group that waits for its commit.
+    group: Jobs,
     /// Bytes of the groups that began since the last sync ended.
     group_size: usize,
 }
 
 impl EventLoop {
     /// Handles the end of a sync, and updates the shard's view of the device.
-    pub(super) fn note_sync(&mut self, took: Duration, is_of_wal: bool) {
+    pub(super) fn note_sync(&mut self, took: Duration, is_of_wal: bool, is_written_twice: bool) {
         let Syncs { times, out, group_size, .. } = &mut self.syncs;
         *out = out.saturating_sub(1);
         times.note(took);
         let mut bandwidth = self.storage.bandwidth.lock().unwrap_or_else(PoisonError::into_inner);
         bandwidth.note_group(std::mem::take(group_size));
-        bandwidth.note_sync(took, is_of_wal);
+        bandwidth.note_sync(took, is_written_twice);
+        if is_of_wal {
+            bandwidth.note_wal_sync(took);
+        }
 
         let is_slow = bandwidth.is_remote().unwrap_or(times.are_slow());
-        let is_queued = times.recent.is_some_and(|it| bandwidth.is_queued(it));
+        let is_queued =
+            bandwidth.is_remote().and(times.recent).is_some_and(|it| bandwidth.is_queued(it));
         let bottleneck = match bandwidth.operation_size(Instant::now(), written_size()) {
             Some(operation_size) => Bottleneck::Bandwidth { operation_size },
             None if is_slow && !is_queued => Bottleneck::Latency,
@@ -51,13 +58,11 @@ impl EventLoop {
             return;
         }
         let size: usize = syncs.iter().map(Sync::size).sum();
-        let groups = syncs.iter().filter(|it| matches!(it, Sync::Group(_)));
-        self.syncs.group_size += groups.map(Sync::size).sum::<usize>();
         let is_alone = syncs.len() == 1 && self.syncs.out == 0;
         if self.syncs.times.choose(is_alone, bottleneck.is_small(size as u64), Instant::now())
             == SyncThread::Shard
         {
-            self.syncs.lone = syncs.pop();
+            self.syncs.lone = syncs.pop_if(|it| !matches!(it, Sync::Group(_)));
         }
         if !syncs.is_empty() {
             std::mem::take(syncs).into_iter().for_each(|sync| self.submit_sync(sync));
@@ -84,16 +89,28 @@ impl EventLoop {
         }
         self.syncs.out += 1;
         let began = Instant::now();
-        let result = Ok(sync.run());
+        let (is_written_twice, result) = (sync.is_written_twice(), Ok(sync.run()));
         let report = JobReport { result, waited: Duration::ZERO, took: began.elapsed() };
-        self.handle_event(Event::Synced(report))?;
+        self.handle_event(Event::Synced { report, is_written_twice })?;
         Ok(true)
+    }
+
+    pub(super) fn join_commit(&mut self, commit: &GroupCommit) {
+        let mut jobs = std::mem::take(&mut self.syncs.group);
+        self.shard.extend_group(&mut jobs);
+        self.syncs.group_size += jobs.iter().map(|it| it.1.size()).sum::<usize>();
+        commit.add(self.events.clone(), jobs, self.progress.clone().begin_sync());
     }
 
     fn submit_sync(&mut self, sync: Sync) {
         self.syncs.out += 1;
-        let events = self.events.clone();
-        let done = move |report| events.push(Event::Synced(report));
+        let (events, is_written_twice) = (self.events.clone(), sync.is_written_twice());
+        if let Sync::Group(jobs) = sync {
+            assert!(self.syncs.group.is_empty(), "a shard has one group at a time");
+            self.syncs.group = jobs;
+            return self.storage.group_commits.request(events);
+        }
+        let done = move |report| events.push(Event::Synced { report, is_written_twice });
         let progress = self.progress.clone();
         let run = move || {
             let _watched = progress.begin_sync();
