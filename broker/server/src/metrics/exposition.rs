@@ -200,6 +200,12 @@ impl Metrics {
             "Failed syncs; the broker exits after the first.",
             self.sync_failures.value(),
         );
+        out.single(
+            "synod_sync_grouped_bytes_total",
+            Kind::Counter,
+            "Bytes that bypassed the WAL because the disk's bandwidth was the limit.",
+            self.grouped_size.value(),
+        );
     }
 }
 

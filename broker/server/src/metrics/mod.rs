@@ -62,6 +62,7 @@ pub struct Metrics {
     pub long_turns: Histogram,
     /// Syncs that failed; the process stops at the first, so this is read from its last breath.
     pub sync_failures: Counter,
+    pub(crate) grouped_size: Counter,
 }
 
 /// Counters of one API key.
@@ -112,6 +113,7 @@ impl Metrics {
             journal_syncs: Histogram::default(),
             long_turns: Histogram::default(),
             sync_failures: Counter::default(),
+            grouped_size: Counter::default(),
         }
     }
 

@@ -98,7 +98,9 @@ impl EventLoop {
     pub(super) fn join_commit(&mut self, commit: &GroupCommit) {
         let mut jobs = std::mem::take(&mut self.syncs.group);
         self.shard.extend_group(&mut jobs);
-        self.syncs.group_size += jobs.iter().map(|it| it.1.size()).sum::<usize>();
+        let size: usize = jobs.iter().map(|it| it.1.size()).sum();
+        self.syncs.group_size += size;
+        self.broker.metrics().grouped_size.add(size as u64);
         commit.add(self.events.clone(), jobs, self.progress.clone().begin_sync());
     }
 
