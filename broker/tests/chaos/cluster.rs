@@ -20,7 +20,7 @@ use tempfile::TempDir;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep};
 
-use super::faults::{self, Fault};
+use super::faults;
 
 /// The broker to test: the development build, unless `SYNOD_CHAOS_BINARY` names another.
 pub(crate) fn broker_binary() -> PathBuf {
@@ -79,16 +79,16 @@ impl TestCluster {
         cluster
     }
 
-    /// As [`TestCluster::start_in`], without a WAL and with syncs that are 2 ms slower, so that
-    /// they overlap. The files that make them slower go to `tools`.
-    pub(crate) async fn start_slow(directory: &Path, tools: &Path, count: u32) -> TestCluster {
+    /// As [`TestCluster::start_in`], for [`TestCluster::inject`], whose files go to `tools`.
+    pub(crate) async fn start_faulty_in(
+        directory: &Path,
+        tools: &Path,
+        count: u32,
+        args: &[&str],
+    ) -> TestCluster {
         let script = faults::wrap(&broker_binary(), tools);
-        let args = ["--set=storage.wal_size=0"];
-        let mut cluster = TestCluster::prepare_binary(&script, directory, count, &args).await;
+        let mut cluster = TestCluster::prepare_binary(&script, directory, count, args).await;
         cluster.start_all(WAIT_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
-        for node in cluster.nodes() {
-            cluster.inject(node, Fault::SlowDisk(Duration::from_millis(2)));
-        }
         cluster
     }
 
@@ -96,10 +96,8 @@ impl TestCluster {
     pub(crate) async fn start_faulty(count: u32, args: &[&str]) -> TestCluster {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let path = directory.path().canonicalize().expect("an existing directory");
-        let script = faults::wrap(&broker_binary(), &path);
-        let mut cluster = TestCluster::prepare_binary(&script, &path, count, args).await;
+        let mut cluster = TestCluster::start_faulty_in(&path, &path, count, args).await;
         cluster.directory = Some(directory);
-        cluster.start_all(WAIT_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
         cluster
     }
 

@@ -15,8 +15,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::chaos::disk::Disk;
+use crate::chaos::faults::Fault;
 use crate::chaos::figures::Figures;
-use crate::chaos::scrape::until;
+use crate::chaos::scrape::{metric, until};
 use crate::chaos::variable;
 use crate::support::random::seeded_random;
 
@@ -25,14 +26,35 @@ const CHUNK_SIZE: usize = 128 << 10;
 
 const SEGMENT_SIZE: usize = 1 << 20;
 
-async fn run(broker_count: u32, has_slow_syncs: bool) {
+/// How the brokers sync when the power is cut.
+#[derive(Clone, Copy)]
+enum Syncs {
+    Quick,
+    OverlappingSegments,
+    OverlappingWal,
+    Grouped,
+}
+
+async fn run(broker_count: u32, syncs: Syncs) {
     let mut random = seeded_random();
     let (disk, tools) = (Disk::new(), tempfile::tempdir().expect("a temporary directory"));
-    let mut cluster = match has_slow_syncs {
-        true => TestCluster::start_slow(&disk.path(), tools.path(), broker_count).await,
+    let (args, delay_ms): (&[_], _) = match syncs {
         // Each topic then uses two WALs, whatever the number of cores.
-        false => TestCluster::start_in(&disk.path(), broker_count, &["--shards=4"]).await,
+        Syncs::Quick => (&["--shards=4"], 0),
+        Syncs::OverlappingSegments => (&["--set=storage.wal_size=0"], 1),
+        Syncs::OverlappingWal => (&["--shards=1", "--set=storage.wal_size=1MiB"], 10),
+        // Without a WAL to measure the latency, the broker takes the delay for a queue.
+        Syncs::Grouped => (&["--shards=4", "--set=storage.wal_size=0"], 10),
     };
+    let mut cluster =
+        TestCluster::start_faulty_in(&disk.path(), tools.path(), broker_count, args).await;
+    if delay_ms > 0 {
+        let fault = Fault::SlowDisk(Duration::from_millis(delay_ms));
+        cluster.nodes().for_each(|node| cluster.inject(node, fault));
+        // A broker remembers its quickest sync.
+        cluster.kill_all();
+        cluster.start_all(WAIT_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
+    }
     let replicas = broker_count.min(3) as i16;
     let segment_size = SEGMENT_SIZE.to_string();
     let small = [("segment.bytes", segment_size.as_str())];
@@ -44,7 +66,7 @@ async fn run(broker_count: u32, has_slow_syncs: bool) {
             // Large enough for direct writes of the WAL.
             0 => (1500, 50),
             // Small enough for a log without a WAL to zero-fill.
-            1 => (1500, 8),
+            1 => (1500, 4),
             _ => (300, 50),
         };
         let load = Load { targets: vec![target], value_size, in_flight, pace: None };
@@ -57,9 +79,15 @@ async fn run(broker_count: u32, has_slow_syncs: bool) {
     let mut back = Figures::default();
     for cut in 1..=variable("SYNOD_POWER_CUTS", 3) {
         sleep(Duration::from_millis(500 + random.below(2000))).await;
-        if has_slow_syncs {
-            until("a busy log zero-fills", || has_zero_filled_chunk(&cluster.data_dir(1))).await;
-        }
+        let grouped_size = || metric(&cluster, 1, "synod_sync_grouped_bytes_total", "");
+        let (data_dir, before) = (cluster.data_dir(1), grouped_size());
+        let is_reached = || match syncs {
+            Syncs::Quick => true,
+            Syncs::OverlappingSegments => has_zero_filled_chunk(&data_dir),
+            Syncs::OverlappingWal => has_overlapping_wal(&data_dir),
+            Syncs::Grouped => grouped_size() > before,
+        };
+        until("the broker syncs as intended", is_reached).await;
         let written = counters.written();
         disk.cut();
         cluster.kill_all();
@@ -78,6 +106,11 @@ async fn run(broker_count: u32, has_slow_syncs: bool) {
     drop(cluster);
 }
 
+/// Whether the header of a WAL file has the format for overlapping frames.
+fn has_overlapping_wal(data_dir: &Path) -> bool {
+    fs::read(data_dir.join("carrier/0-1")).is_ok_and(|it| it.starts_with(b"SYNODCAR\x03"))
+}
+
 /// Whether a segment that can still grow ends with a whole chunk of zeros.
 fn has_zero_filled_chunk(data_dir: &Path) -> bool {
     let list = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten().map(|it| it.path());
@@ -93,19 +126,31 @@ fn has_zero_filled_chunk(data_dir: &Path) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "root: needs loop devices, mkfs.ext4 and python3"]
 async fn power_cut_of_one_broker() {
-    run(1, false).await;
+    run(1, Syncs::Quick).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "root: needs loop devices, mkfs.ext4 and python3"]
 async fn power_cut_of_three_brokers() {
-    run(3, false).await;
+    run(3, Syncs::Quick).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "root: needs loop devices, mkfs.ext4 and python3"]
 async fn power_cut_of_three_brokers_with_overlapping_syncs() {
-    run(3, true).await;
+    run(3, Syncs::OverlappingSegments).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "root: needs loop devices, mkfs.ext4 and python3"]
+async fn power_cut_of_one_broker_with_overlapping_wal_syncs() {
+    run(1, Syncs::OverlappingWal).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "root: needs loop devices, mkfs.ext4 and python3"]
+async fn power_cut_of_three_brokers_with_grouped_syncs() {
+    run(3, Syncs::Grouped).await;
 }
 
 /// The broker exits because a sync fails, and restarts with the page cache kept.
