@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -179,7 +180,13 @@ impl OpenConnections {
     /// one that is busy, so the caller repeats it.
     pub(crate) fn shut_down(&self, is_chosen: impl Fn(&Client) -> bool) {
         let all: Vec<_> = self.table().values().cloned().collect();
-        all.iter().filter(|(client, _)| is_chosen(client)).for_each(|(_, it)| it.try_shut_down());
+        for (client, socket) in all.iter().filter(|(client, _)| is_chosen(client)) {
+            // A reset can discard responses, so only a client that may be franz-go gets one.
+            match client.is_franz_go() || client.sent_size.value() == 0 {
+                true => socket.try_reset(),
+                false => socket.try_shut_down(),
+            }
+        }
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {

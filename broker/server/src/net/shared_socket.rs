@@ -9,6 +9,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
+use rustix::net::connect_unspec;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -64,6 +65,17 @@ impl SharedSocket {
             Ok(State::Detached(tcp)) => _ = tcp.shutdown(Shutdown::Write),
             Ok(State::Closed) | Err(_) => {}
         }
+    }
+
+    /// As [`SharedSocket::try_shut_down`], but with a [reset](SharedSocket::reset) where the system
+    /// can.
+    pub(crate) fn try_reset(&self) {
+        match self.0.try_lock().as_deref() {
+            Ok(State::Attached(tcp)) => _ = connect_unspec(tcp),
+            Ok(State::Detached(tcp)) => _ = connect_unspec(tcp),
+            Ok(State::Closed) | Err(_) => return,
+        }
+        self.try_shut_down();
     }
 
     /// Closes the socket for all clones, after the bytes that were written.
@@ -153,14 +165,16 @@ mod tests {
     #[tokio::test]
     async fn shutdown_from_another_thread_reaches_the_peer_of_an_unserved_socket() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        for is_detached in [false, true] {
+        for (is_detached, resets) in [(false, false), (true, false), (false, true), (true, true)] {
             let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
             let socket = SharedSocket::from(listener.accept().await.unwrap().0);
             if is_detached {
                 socket.detach().unwrap();
             }
-            std::thread::scope(|scope| _ = scope.spawn(|| socket.try_shut_down()));
-            assert_eq!(client.read(&mut [0]).await.unwrap(), 0);
+            let end = if resets { SharedSocket::try_reset } else { SharedSocket::try_shut_down };
+            std::thread::scope(|scope| _ = scope.spawn(|| end(&socket)));
+            let expected = if resets { Err(io::ErrorKind::ConnectionReset) } else { Ok(0) };
+            assert_eq!(client.read(&mut [0]).await.map_err(|it| it.kind()), expected);
         }
     }
 }
