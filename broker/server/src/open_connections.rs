@@ -119,6 +119,10 @@ impl Client {
         self.software.get().is_some_and(|name| name.starts_with("synod "))
     }
 
+    pub(crate) fn is_java(&self) -> bool {
+        self.software.get().is_some_and(|name| name.starts_with("apache-kafka-java "))
+    }
+
     pub(crate) fn is_franz_go(&self) -> bool {
         self.software.get().is_some_and(|name| name.starts_with("kgo "))
     }

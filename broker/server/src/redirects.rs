@@ -7,7 +7,8 @@
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -42,6 +43,8 @@ struct Redirect {
     /// Synod's own client picks a random broker for its metadata, so only its data requests are
     /// rejected. Operators can then use the CLI beside a running `synod consume`.
     is_data_only: bool,
+    /// Java requests metadata from any broker that has completed a handshake, so it gets none.
+    is_java: bool,
 }
 
 impl Redirects {
@@ -64,6 +67,23 @@ impl Redirects {
         })
     }
 
+    /// Whether a redirected client's request ends its connection. Requests to a coordinator or a
+    /// share session get an error code instead, because franz-go would send them to the same broker
+    /// again.
+    pub(crate) fn ends_connection(&self, api: ApiKey, client: &Client) -> bool {
+        match api {
+            // After a reset, franz-go may back off for 8 s before it requests metadata. After an
+            // error code, Java keeps requesting it here.
+            ApiKey::PRODUCE | ApiKey::FETCH => !client.is_franz_go(),
+            ApiKey::API_VERSIONS => {
+                self.clients().get(&self.key(client)).is_some_and(|it| it.is_java)
+            }
+            ApiKey::SASL_HANDSHAKE | ApiKey::SASL_AUTHENTICATE => false,
+            ApiKey::OFFSET_FETCH | ApiKey::LEAVE_GROUP => false,
+            _ => !is_data_request(api),
+        }
+    }
+
     /// Redirects the clients whose connections make no progress.
     pub(crate) fn update<'a>(&self, connections: impl Iterator<Item = &'a Client>, now: Instant) {
         self.is_active.store(true, Relaxed);
@@ -78,8 +98,9 @@ impl Redirects {
                 None => continue,
             };
             let (rejected_until, is_data_only) = (now + REJECTED_TIME, client.is_synod());
-            clients
-                .insert(self.key(client), Redirect { rejected_until, served_time, is_data_only });
+            let redirect =
+                Redirect { rejected_until, served_time, is_data_only, is_java: client.is_java() };
+            clients.insert(self.key(client), redirect);
         }
     }
 
@@ -95,19 +116,6 @@ impl Redirects {
 
     fn clients(&self) -> MutexGuard<'_, HashMap<u64, Redirect>> {
         self.clients.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// Whether a redirected client's request ends its connection. Requests to a coordinator or a share
-/// session get an error code instead, because franz-go would send them to the same broker again.
-pub(crate) fn ends_connection(api: ApiKey, client: &Client) -> bool {
-    match api {
-        // After a reset, franz-go may back off for 8 s before it requests metadata. After an error
-        // code, Java keeps requesting it here.
-        ApiKey::PRODUCE | ApiKey::FETCH => !client.is_franz_go(),
-        ApiKey::API_VERSIONS | ApiKey::SASL_HANDSHAKE | ApiKey::SASL_AUTHENTICATE => false,
-        ApiKey::OFFSET_FETCH | ApiKey::LEAVE_GROUP => false,
-        _ => !is_data_request(api),
     }
 }
 
@@ -164,6 +172,19 @@ mod tests {
         assert!(redirects.must_close(&all[1], now) && !redirects.must_close(&reconnected, now));
         redirects.clear();
         assert!(!redirects.rejects(&all[0], now));
+    }
+
+    #[test]
+    fn only_java_is_rejected_at_the_handshake_of_a_new_connection() {
+        for (software, expected) in [("apache-kafka-java 4.1.0", true), ("librdkafka 2", false)] {
+            let (redirects, stuck) = (Redirects::default(), client("a", true));
+            stuck.software.set(software.into()).unwrap();
+            redirects.update([&stuck].into_iter(), Instant::now() + PROGRESS_TIMEOUT);
+            assert_eq!(
+                redirects.ends_connection(ApiKey::API_VERSIONS, &client("a", false)),
+                expected
+            );
+        }
     }
 
     #[test]

@@ -58,7 +58,7 @@ use transactions::{
 use self::named::Named;
 use crate::context::{Context, Rights};
 use crate::net::InboundFrame;
-use crate::redirects::{ends_connection, is_data_request};
+use crate::redirects::is_data_request;
 
 /// A response, or none for `acks=0`.
 #[derive(Debug)]
@@ -151,7 +151,9 @@ pub(crate) async fn start(context: &Context, frame: InboundFrame) -> Result<Pend
     if is_data_request(header.key()) {
         context.entry().note_data_request();
     }
-    if context.is_redirected() && ends_connection(header.key(), context.entry()) {
+    if context.is_redirected()
+        && context.broker().redirects().ends_connection(header.key(), context.entry())
+    {
         return Err(ApiError::Redirected);
     }
     let key = header.api_key;
