@@ -11,7 +11,7 @@ use crate::batch::{Batch, HEADER_SIZE, Marker};
 use crate::error::is_resource_exhausted;
 use crate::log::Log;
 use crate::log_error::{LogError, LogResult};
-use crate::segment::{Opened, Segment};
+use crate::segment::{Opened, Segment, seal};
 use crate::waiting;
 
 /// One element for each segment of an append, which nearly always has only one.
@@ -322,6 +322,7 @@ impl Log {
             self.shared.set_epochs(self.epochs.clone());
         }
         let size = part.segment.size() + part.size;
+        seal::note_appended(&part.segment, batches, self.maintenance.generation);
         part.segment.publish(batches);
         assert_eq!(part.segment.size(), size, "appended size differs from the reserved size");
         self.maintenance.note_appended(part.size);

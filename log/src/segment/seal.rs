@@ -1,7 +1,8 @@
 //! Sealing: writing the footer of a finished segment, so that recovery need not scan it.
 //!
 //! Batches that this process wrote were verified before the write, and rereading them would only
-//! check the page cache, so only their headers are read. Recovered batches are verified in full.
+//! check the page cache, so their headers are summarized as they are appended. After a restart or a
+//! truncation, the active segment's headers are read again. Recovered batches are verified in full.
 
 use std::io;
 use std::ops::Range;
@@ -10,7 +11,7 @@ use std::sync::atomic::Ordering;
 
 use crc_fast::{CrcAlgorithm, Digest};
 
-use crate::batch::BatchHeader;
+use crate::batch::{Batch, BatchHeader};
 use crate::epochs::EpochHistory;
 use crate::index_block::{Footer, IndexEntry};
 use crate::log_error::{Corruption, LogError, LogResult};
@@ -169,6 +170,9 @@ pub(crate) fn check_ahead(
 ) -> LogResult<()> {
     assert!(end <= size, "check beyond the last batch");
     let mut checked = known(segment, generation).unwrap_or_else(|| Checked::new(segment));
+    if checked.position >= end {
+        return Ok(());
+    }
     let result = checked.extend(segment, size, end, segment.found_size(), None, &mut Vec::new());
     if *lock(fence) != generation {
         return Ok(());
@@ -176,6 +180,20 @@ pub(crate) fn check_ahead(
     result?;
     *lock(&segment.checked) = Some((generation, Box::new(checked)));
     Ok(())
+}
+
+/// Summarizes batches before they are published. If the page cache dropped them before the segment
+/// is sealed, each header would cost one operation of the device.
+pub(crate) fn note_appended(segment: &Segment, batches: &[Batch], generation: u64) {
+    let (mut known, size) = (lock(&segment.checked), segment.size());
+    if size == 0 {
+        *known = Some((generation, Box::new(Checked::new(segment))));
+    }
+    if let Some((of, checked)) = &mut *known
+        && (*of, checked.position) == (generation, size)
+    {
+        batches.iter().for_each(|it| _ = checked.note(segment, it.header()));
+    }
 }
 
 fn known(segment: &Segment, generation: u64) -> Option<Checked> {
@@ -304,7 +322,6 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::batch::Batch;
     use crate::memory::MemoryStorage;
     use crate::storage::Storage;
 

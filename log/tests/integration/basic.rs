@@ -492,6 +492,24 @@ fn read_of_a_corrupt_batch_fails_and_is_reported_to_the_log() {
 }
 
 #[test]
+fn sealing_reads_no_appended_batch_and_writes_the_same_index_as_a_scan() {
+    let segment = PathBuf::from("/log/00000000000000000000.log");
+    let [appended, scanned] = [false, true].map(|restarts| {
+        let (memory, mut log) = rolled();
+        if restarts {
+            let (storage, mark) = (Arc::new(memory.clone()), log.durable_end());
+            log = Log::open(storage, "/log".as_ref(), small_config(), mark).expect("opened").0;
+        } else {
+            memory.set_unreadable(&segment, 0..5000).expect("set");
+        }
+        run_background(&mut log);
+        assert!(log.corrupt().is_empty());
+        memory.content(&segment.with_extension("index")).expect("an index")
+    });
+    assert_eq!(appended, scanned);
+}
+
+#[test]
 fn sealing_verifies_recovered_batches() {
     let (memory, log) = rolled();
     let mark = log.durable_end();

@@ -173,6 +173,10 @@ fn corruption_in_a_log_without_readers_is_found_without_a_job_loop() {
     simulated.create_dir(Path::new("/p")).expect("a healthy disk");
     let mut log = Log::create(simulated.clone(), Path::new("/p"), small_config()).expect("created");
     log.set_has_readers(false);
+    // After a truncation, headers are read before their eviction.
+    log.append(&[0, 10].map(|it| BatchSpec::new(it, 10).body(vec![3; 1000]).batch()))
+        .expect("appended");
+    log.truncate(10).expect("truncated");
     while log.view().segment_count() < 2 {
         log.append(&[BatchSpec::new(log.end(), 10).body(vec![3; 1000]).batch()]).expect("appended");
         sync(&mut log);
