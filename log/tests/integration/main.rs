@@ -21,5 +21,6 @@ mod model;
 mod os;
 mod repair;
 mod scrub;
+mod sealing;
 mod transactions;
 mod wal;

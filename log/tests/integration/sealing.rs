@@ -1,0 +1,80 @@
+//! Segments between their roll and their footer.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use synod_log::memory::MemoryStorage;
+use synod_log::storage::Storage;
+use synod_log::{Log, LogError};
+
+use crate::basic::fill;
+use crate::support::{run_background, small_config, sync};
+
+/// Several segments that are rolled and not sealed yet.
+fn rolled() -> (MemoryStorage, Log) {
+    let memory = MemoryStorage::new(1);
+    memory.create_dir("/log".as_ref()).expect("created");
+    let storage: Arc<dyn Storage> = Arc::new(memory.clone());
+    let mut log = Log::create(storage, "/log".as_ref(), small_config()).expect("created");
+    fill(&mut log, 20);
+    sync(&mut log);
+    (memory, log)
+}
+
+/// Corrupts the sixth batch.
+fn corrupt(memory: &MemoryStorage) {
+    let path = PathBuf::from("/log/00000000000000000000.log");
+    memory.flip_bit(&path, 5 * 1061 + 200, 3).expect("flipped");
+}
+
+#[test]
+fn read_of_a_corrupt_batch_fails_and_is_reported_to_the_log() {
+    let (memory, mut log) = rolled();
+    corrupt(&memory);
+    let view = log.view();
+    assert_eq!(view.read(40, 10_000, true, 200).expect("the one before").next_offset, 50);
+    let read = view.read(50, 10_000, true, 200);
+    assert!(
+        matches!(&read, Err(LogError::Corrupt { offsets, .. }) if *offsets == (50..60)),
+        "{read:?}"
+    );
+    assert_eq!(view.read(60, 1, true, 200).expect("the next batch").next_offset, 70);
+    log.tick(0);
+    assert!(matches!(log.corrupt(), [found] if *found == (50..60)), "{:?}", log.corrupt());
+    run_background(&mut log);
+    fill(&mut log, 1);
+}
+
+#[test]
+fn sealing_reads_no_appended_batch_and_writes_the_same_index_as_a_scan() {
+    let segment = PathBuf::from("/log/00000000000000000000.log");
+    let [appended, scanned] = [false, true].map(|restarts| {
+        let (memory, mut log) = rolled();
+        if restarts {
+            let (storage, mark) = (Arc::new(memory.clone()), log.durable_end());
+            log = Log::open(storage, "/log".as_ref(), small_config(), mark).expect("opened").0;
+        } else {
+            memory.set_unreadable(&segment, 0..5000).expect("set");
+        }
+        run_background(&mut log);
+        assert!(log.corrupt().is_empty());
+        memory.content(&segment.with_extension("index")).expect("an index")
+    });
+    assert_eq!(appended, scanned);
+}
+
+#[test]
+fn sealing_verifies_recovered_batches() {
+    let (memory, log) = rolled();
+    let mark = log.durable_end();
+    drop(log);
+    let opened = Log::open(Arc::new(memory.clone()), "/log".as_ref(), small_config(), mark);
+    let (mut log, _) = opened.expect("opened");
+    assert!(log.corrupt().is_empty());
+    corrupt(&memory);
+    run_background(&mut log);
+    assert_eq!(log.corrupt().len(), 1);
+    assert_eq!(log.corrupt()[0].start, 50);
+    run_background(&mut log);
+    fill(&mut log, 1);
+}
