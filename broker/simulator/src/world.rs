@@ -364,9 +364,14 @@ impl World {
         for job in flushed.syncs {
             add(now + self.random.range(sync.0, sync.1) * factor, Input::Job(job));
         }
-        for job in flushed.background {
+        // A tight run sends 2 KB where a broker sends 4 MiB. With equally long reads, its disk
+        // would need minutes for the backlog of a few seconds, so they are short once the load has
+        // ended.
+        let are_reads_short = self.options.tuning.tight && self.clients.quiet;
+        for (job, is_read) in flushed.background {
+            let (min, max) = if is_read && are_reads_short { (TURN_COST, MS) } else { background };
             // What a slow disk began has to end soon after it is healed.
-            let took = self.random.range(background.0, background.1) * factor;
+            let took = self.random.range(min, max) * factor;
             add(now + took.min(SECOND), Input::Job(job));
         }
         for job in flushed.cached_reads {

@@ -107,7 +107,8 @@ pub(crate) struct Flushed {
     pub(crate) control: BTreeMap<NodeId, Vec<ControlMessage>>,
     pub(crate) calls: Vec<(NodeId, ControlMessage)>,
     pub(crate) syncs: Vec<u64>,
-    pub(crate) background: Vec<u64>,
+    /// Each with whether it reads the records for one message.
+    pub(crate) background: Vec<(u64, bool)>,
     pub(crate) cached_reads: Vec<u64>,
     pub(crate) journal_began: bool,
     pub(crate) lazy_due: Option<Micros>,
@@ -490,9 +491,12 @@ impl Process {
             flushed.syncs.push(self.begin_job(Job::Sync(sync)));
         }
         for work in outputs.work {
-            let is_cached = matches!(&work, Work::Read(_, job) if job.is_cached());
-            let jobs = if is_cached { &mut flushed.cached_reads } else { &mut flushed.background };
-            jobs.push(self.begin_job(Job::Work(work)));
+            let is_read = matches!(work, Work::Read(..));
+            if matches!(&work, Work::Read(_, job) if job.is_cached()) {
+                flushed.cached_reads.push(self.begin_job(Job::Work(work)));
+            } else {
+                flushed.background.push((self.begin_job(Job::Work(work)), is_read));
+            }
         }
         for (to, messages) in outputs.messages {
             flushed.packets.insert(to, messages);
