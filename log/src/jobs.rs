@@ -237,8 +237,10 @@ pub(crate) enum Work {
     /// Verify a segment up to `size` and rewrite its index. The footer is written only if the
     /// segment was sealed when the job was created; otherwise it may have grown beyond `size`.
     Seal { segment: Arc<Segment>, size: u64, is_sealed: bool, fence: Arc<Fence>, generation: u64 },
-    /// Verify a segment up to `end`, then evict that range from the page cache.
-    Evict { segment: Arc<Segment>, size: u64, end: u64, fence: Arc<Fence>, generation: u64 },
+    /// Check the next part of a segment that is to be sealed or evicted.
+    CheckAhead { segment: Arc<Segment>, size: u64, fence: Arc<Fence>, generation: u64 },
+    /// Evict a segment up to `end` from the page cache.
+    Evict { segment: Arc<Segment>, end: u64 },
     /// Check the next part of a segment.
     Scrub(Box<seal::Scrub>),
     /// Install a producer snapshot.
@@ -282,7 +284,7 @@ impl Work {
             Self::StoreIndex { .. } => WorkKind::StoreIndex,
             Self::Seal { .. } => WorkKind::Seal,
             Self::Evict { .. } => WorkKind::Evict,
-            Self::Scrub { .. } => WorkKind::Scrub,
+            Self::Scrub { .. } | Self::CheckAhead { .. } => WorkKind::Scrub,
             Self::Snapshot { .. } => WorkKind::Snapshot,
             Self::Remove { .. } => WorkKind::Remove,
         }
@@ -294,6 +296,7 @@ impl Work {
             Self::Prepare { segment, .. }
             | Self::StoreIndex { segment, .. }
             | Self::Seal { segment, .. }
+            | Self::CheckAhead { segment, .. }
             | Self::Evict { segment, .. } => Some(segment),
             Self::Scrub(scrub) => Some(&scrub.segment),
             Self::SegmentSync(_) | Self::Snapshot { .. } | Self::Remove { .. } => None,
@@ -302,7 +305,8 @@ impl Work {
 }
 
 impl BackgroundJob {
-    /// Whether it is a step of a [scrub](crate::Log::scrub_next), which may be delayed at will.
+    /// Whether it is a step of a [scrub](crate::Log::scrub_next), or of the check of a recovered
+    /// segment. It may be delayed: only that segment's seal, eviction and compaction wait for it.
     pub fn is_scrub(&self) -> bool {
         self.0.kind() == WorkKind::Scrub
     }
@@ -319,9 +323,11 @@ impl BackgroundJob {
             Work::StoreIndex { segment, fence, generation } => {
                 store_index(&segment, &fence, generation)
             }
-            Work::Evict { segment, size, end, fence, generation } => {
-                seal::check_ahead(&segment, size, end, &fence, generation)
-                    .and_then(|()| segment.evict(end).map_err(LogError::io(segment.path())))
+            Work::CheckAhead { segment, size, fence, generation } => {
+                seal::check_ahead(&segment, size, &fence, generation)
+            }
+            Work::Evict { segment, end } => {
+                segment.evict(end).map_err(LogError::io(segment.path()))
             }
             Work::Scrub(mut scrub) => scrub.step().map(|has_more| rest = has_more.then_some(scrub)),
             Work::Seal { segment, size, is_sealed, fence, generation } => {

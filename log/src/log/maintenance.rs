@@ -366,9 +366,21 @@ impl Log {
         {
             return None;
         }
-        let (segment, fence) = (self.active.clone(), self.fence.clone());
-        let generation = self.maintenance.generation;
-        Some(Work::Evict { segment, size, end, fence, generation })
+        // Otherwise the seal would have to read the evicted pages.
+        if !seal::is_checked(&self.active, end, self.maintenance.generation) {
+            return self.next_check(&self.active, size);
+        }
+        Some(Work::Evict { segment: self.active.clone(), end })
+    }
+
+    fn next_check(&self, segment: &Arc<Segment>, size: u64) -> Option<Work> {
+        let maintenance = &self.maintenance;
+        (maintenance.is_idle(WorkKind::Scrub) && !maintenance.short).then(|| Work::CheckAhead {
+            segment: segment.clone(),
+            size,
+            fence: self.fence.clone(),
+            generation: maintenance.generation,
+        })
     }
 
     fn next_scrub(&mut self) -> Option<Work> {
@@ -467,7 +479,14 @@ impl Log {
             return None;
         }
         let corrupted = self.active.index.is_corrupt().then(|| self.active.clone());
-        let segment = self.maintenance.seals.pop_front().or(corrupted)?;
+        let Maintenance { seals, generation, .. } = &mut self.maintenance;
+        // A check cannot get past corruption. The seal then fails, and leaves the queue.
+        let ready = seals.iter().position(|it| {
+            seal::is_checked(it, it.size(), *generation) || !self.corrupt.is_empty()
+        });
+        let Some(segment) = ready.and_then(|at| seals.remove(at)).or(corrupted) else {
+            return self.maintenance.seals.front().and_then(|it| self.next_check(it, it.size()));
+        };
         let is_sealed = segment.is_sealed();
         let is_active = Arc::ptr_eq(&segment, &self.active);
         assert_ne!(is_sealed, is_active, "all segments but the last are sealed");

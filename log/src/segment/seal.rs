@@ -2,7 +2,8 @@
 //!
 //! Batches that this process wrote were verified before the write, and rereading them would only
 //! check the page cache, so their headers are summarized as they are appended. After a restart or a
-//! truncation, the active segment's headers are read again. Recovered batches are verified in full.
+//! truncation, the active segment's headers are read again, in steps that the owner can pace.
+//! Recovered batches are verified in full.
 
 use std::io;
 use std::ops::Range;
@@ -18,6 +19,9 @@ use crate::log_error::{Corruption, LogError, LogResult};
 use crate::mutex::lock;
 use crate::segment::{Fence, PREPARE_UNIT, Segment};
 use crate::walk::{Frame, Walker};
+
+/// Bytes that one step of a check covers.
+const STEP_SIZE: u64 = 4 << 20;
 
 /// Walks the batches of the segment's first `size` bytes and writes its index file again; with the
 /// footer if those are all of a sealed segment. Does nothing if the log was truncated since
@@ -69,8 +73,6 @@ pub(crate) struct Scrub {
 }
 
 impl Scrub {
-    const STEP_SIZE: u64 = 4 << 20;
-
     pub(crate) fn new(
         segment: Arc<Segment>,
         epochs: Arc<EpochHistory>,
@@ -94,7 +96,7 @@ impl Scrub {
     /// [`LogError::Corrupt`] if a batch is corrupt or cannot be read.
     pub(crate) fn step(&mut self) -> LogResult<bool> {
         let Scrub { segment, size, checked, epochs, fence, generation } = self;
-        let until = (checked.position + Self::STEP_SIZE).min(*size);
+        let until = (checked.position + STEP_SIZE).min(*size);
         match checked.extend(segment, *size, until, u64::MAX, Some(epochs), &mut Vec::new()) {
             _ if *lock(fence) != *generation => Ok(false),
             Err(LogError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
@@ -156,23 +158,24 @@ pub(crate) struct Checked {
     leader_epoch: i32,
 }
 
-/// Checks a segment up to at least `end` and saves the progress, so that [`seal`] need not reread
-/// pages that have been evicted.
+/// Whether [`seal`] need not read the batches before `position`.
+pub(crate) fn is_checked(segment: &Segment, position: u64, generation: u64) -> bool {
+    let known = lock(&segment.checked);
+    known.as_ref().filter(|it| it.0 == generation).map_or(0, |it| it.1.position) >= position
+}
+
+/// Checks the next part of a segment's first `size` bytes, and saves the progress for [`seal`].
 ///
 /// # Errors
 /// [`LogError::Corrupt`] if a batch is corrupt.
 pub(crate) fn check_ahead(
     segment: &Segment,
     size: u64,
-    end: u64,
     fence: &Fence,
     generation: u64,
 ) -> LogResult<()> {
-    assert!(end <= size, "check beyond the last batch");
     let mut checked = known(segment, generation).unwrap_or_else(|| Checked::new(segment));
-    if checked.position >= end {
-        return Ok(());
-    }
+    let end = (checked.position + STEP_SIZE).min(size);
     let result = checked.extend(segment, size, end, segment.found_size(), None, &mut Vec::new());
     if *lock(fence) != generation {
         return Ok(());

@@ -1,14 +1,14 @@
 //! Segments between their roll and their footer.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use synod_log::memory::MemoryStorage;
 use synod_log::storage::Storage;
-use synod_log::{Log, LogError};
+use synod_log::{Log, LogConfig, LogError};
 
 use crate::basic::fill;
-use crate::support::{run_background, small_config, sync};
+use crate::support::{BatchSpec, run_background, small_config, sync};
 
 /// Several segments that are rolled and not sealed yet.
 fn rolled() -> (MemoryStorage, Log) {
@@ -77,4 +77,49 @@ fn sealing_verifies_recovered_batches() {
     assert_eq!(log.corrupt()[0].start, 50);
     run_background(&mut log);
     fill(&mut log, 1);
+}
+
+#[test]
+fn recovered_segment_is_read_only_in_steps_that_delay_no_later_seal() {
+    for has_readers in [true, false] {
+        let (memory, dir) = (Arc::new(MemoryStorage::new(1)), Path::new("/log"));
+        memory.create_dir(dir).expect("created");
+        let config = LogConfig { segment_size: (10 << 20).try_into().unwrap(), ..small_config() };
+        let append = |log: &mut Log| {
+            log.append(&[BatchSpec::new(log.end(), 1).body(vec![3; 1 << 20]).batch()]).unwrap();
+            sync(log);
+        };
+        let mut log = Log::create(memory.clone(), dir, config.clone()).expect("created");
+        (0..5).for_each(|_| append(&mut log));
+        log = Log::open(memory.clone(), dir, config, 5).expect("opened").0;
+        log.set_has_readers(has_readers);
+
+        // Any job that reads the first batch now reports corruption.
+        let flip = || memory.flip_bit(&dir.join("00000000000000000000.log"), 200, 3).unwrap();
+        let mut seal_count = 0;
+        let mut run_all_but_steps = |log: &mut Log| {
+            let mut step = None;
+            while let Some(job) = log.poll_background() {
+                seal_count += usize::from(format!("{job:?}").contains("Seal"));
+                match job.is_scrub() {
+                    true => step = Some(job),
+                    false => log.handle_background(job.run()).expect("it succeeds"),
+                }
+            }
+            (step, seal_count)
+        };
+        flip();
+        let mut step = None;
+        while log.view().segment_count() < 3 {
+            append(&mut log);
+            step = step.or(run_all_but_steps(&mut log).0);
+        }
+        assert_eq!((run_all_but_steps(&mut log).1, log.corrupt()), (1, &[][..]));
+        flip();
+        for _ in 0..3 {
+            log.handle_background(step.expect("9 MiB take three steps").run()).unwrap();
+            step = run_all_but_steps(&mut log).0;
+        }
+        assert_eq!((run_all_but_steps(&mut log).1, log.corrupt()), (2, &[][..]));
+    }
 }
