@@ -150,6 +150,27 @@ fn deleting_records_that_are_durable_only_in_the_wal_raises_the_mark() {
     });
 }
 
+/// The disk is fast enough for both, but its share for background work is not.
+#[test]
+fn two_followers_catch_up_from_a_slow_disk_while_a_client_writes() {
+    let mut options = Options { drops_page_cache: true, ..one_partition(5) };
+    (options.tuning.tight, options.tuning.segment_size) = (true, 2_000);
+    (options.load.record_size, options.load.pause) = ((20, 20), (3 * MS, 6 * MS));
+    options.device.background = (9 * MS, 11 * MS);
+    run_scenario(&options, |world| {
+        let leader = world.write_batches();
+        let followers = [1, 2].map(|it| (leader + it) % 5);
+        for (broker, down) in followers.into_iter().zip([2 * SECOND, 3 * SECOND]) {
+            world.strike(Fault::PowerLoss { broker, down });
+        }
+        world.reach("both have caught up", |world| {
+            let end = |broker| world.replica(broker, KEY).map(|it| it.log().end());
+            followers.iter().all(|it| end(*it) == end(leader))
+        });
+        assert!(!world.clients.quiet, "the client still writes");
+    });
+}
+
 /// A leader may still count the last vote of a replica that is closed.
 #[test]
 fn votes_of_a_removed_replica_stay_known_to_the_invariants() {

@@ -13,12 +13,20 @@ use crate::partition::{ChangeDone, Partition, PartitionError, ReadJob};
 
 #[derive(Debug, Default)]
 pub(super) struct DiskJobs {
-    /// The replica and the size of the last catch-up.
-    last_read: Option<(PartitionKey, u64)>,
+    last_read: Option<LastRead>,
     /// At most one for each replica.
     catch_up: Paced<CatchUp>,
     pub(super) scrubs: Paced<BackgroundJob>,
     changes_in_flight: usize,
+}
+
+/// The last step of a catch-up.
+#[derive(Clone, Copy, Debug)]
+struct LastRead {
+    key: PartitionKey,
+    size: u64,
+    /// The log's end when it began.
+    end: u64,
 }
 
 /// Jobs that run one at a time, within the [`DeviceBudget`].
@@ -82,16 +90,20 @@ struct CatchUp {
     job: ReadJob,
     since_ms: u64,
     end: u64,
+    /// The log's end when the previous step began, if known. The log grows during a read, too.
+    previous_end: u64,
 }
 
 impl CatchUp {
-    /// Whether a longer pause would delay clients, or keep the follower from ever catching up.
+    /// Whether a longer pause would delay clients, or keep a follower from ever catching up. The
+    /// followers of a replica take turns, and each must get twice as much as the log grows.
     fn is_urgent(&self, partition: &Partition, now_ms: u64) -> bool {
         let view = partition.view();
         partition.awaits_read()
             || now_ms >= self.since_ms + MAX_STEP_MS && view.high_watermark() < self.end
-            || view.log_end() > self.end
-                && 2 * view.log().size_from(self.end) >= self.job.size as u64
+            || view.log_end() > self.previous_end
+                && 2 * partition.reader_count() * view.log().size_from(self.previous_end)
+                    >= self.job.size as u64
     }
 }
 
@@ -122,7 +134,9 @@ impl Shard {
         for (key, job) in self.effects.reads.drain(..) {
             if job.is_catch_up && key != METADATA_KEY {
                 let (since_ms, end) = (now_ms, job.log.end());
-                catch_up.waiting.push_back((key, CatchUp { job, since_ms, end }));
+                let previous_end =
+                    last_read.filter(|it| it.key == key).map_or(end, |it| it.end.min(end));
+                catch_up.waiting.push_back((key, CatchUp { job, since_ms, end, previous_end }));
             } else {
                 work.push(Work::Read(key, job));
             }
@@ -131,14 +145,14 @@ impl Shard {
             self.partitions.get(key).is_none_or(|it| read.is_urgent(it, now_ms))
         };
         self.effects.paced_size = budget.is_slow().then_some(self.configs.replica.message_size / 4);
-        let is_unsynced = |(key, size)| {
+        let is_unsynced = |LastRead { key, size, .. }| {
             self.partitions.get(&key).is_some_and(|it| it.unacknowledged_size() > size / 4)
         };
         let is_in_use = || budget.is_slow() && last_read.is_some_and(is_unsynced);
         if let Some((key, CatchUp { job, .. })) =
             catch_up.poll(budget, now_ms, is_in_use, is_urgent)
         {
-            *last_read = Some((key, job.size as u64));
+            *last_read = Some(LastRead { key, size: job.size as u64, end: job.log.end() });
             work.push(Work::Read(key, ReadJob { is_catch_up: budget.is_busy(now_ms), ..job }));
         }
         scrubs.waiting.extend(self.effects.background.extract_if(.., |it| it.1.is_scrub()));

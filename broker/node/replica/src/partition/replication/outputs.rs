@@ -1,5 +1,6 @@
 //! Executes the outputs of the consensus core.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use synod_cluster::limits::{HELD_MESSAGES, PRODUCERS_SIZE};
@@ -245,6 +246,13 @@ impl Partition {
     /// Whether acknowledgements depend on the read in flight, or wait behind it.
     pub(crate) fn awaits_read(&self) -> bool {
         !self.has_enough_in_sync() || self.transit.cold_reads.holds_up(self.replica.decided_end())
+    }
+
+    /// The number of peers that wait for the read in flight or behind it.
+    pub(crate) fn reader_count(&self) -> u64 {
+        let cold = &self.transit.cold_reads;
+        let peers = BTreeSet::from_iter(cold.messages.iter().map(|it| it.0));
+        (peers.len() + cold.reads.len()).max(1) as u64
     }
 
     /// The most bytes that one follower has been sent and has not synced.
