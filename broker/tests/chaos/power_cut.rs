@@ -17,7 +17,7 @@ use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::chaos::disk::Disk;
 use crate::chaos::faults::Fault;
 use crate::chaos::figures::Figures;
-use crate::chaos::scrape::{metric, until};
+use crate::chaos::scrape::{metric, says, until};
 use crate::chaos::variable;
 use crate::support::random::seeded_random;
 
@@ -48,9 +48,9 @@ async fn run(broker_count: u32, syncs: Syncs) {
     };
     let mut cluster =
         TestCluster::start_faulty_in(&disk.path(), tools.path(), broker_count, args).await;
+    let slow = Fault::SlowDisk(Duration::from_millis(delay_ms));
     if delay_ms > 0 {
-        let fault = Fault::SlowDisk(Duration::from_millis(delay_ms));
-        cluster.nodes().for_each(|node| cluster.inject(node, fault));
+        cluster.nodes().for_each(|node| cluster.inject(node, slow));
         // A broker remembers its quickest sync.
         cluster.kill_all();
         cluster.start_all(WAIT_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
@@ -79,15 +79,19 @@ async fn run(broker_count: u32, syncs: Syncs) {
     let mut back = Figures::default();
     for cut in 1..=variable("SYNOD_POWER_CUTS", 3) {
         sleep(Duration::from_millis(500 + random.below(2000))).await;
-        let grouped_size = || metric(&cluster, 1, "synod_sync_grouped_bytes_total", "");
-        let (data_dir, before) = (cluster.data_dir(1), grouped_size());
-        let is_reached = || match syncs {
-            Syncs::Quick => true,
-            Syncs::OverlappingSegments => has_zero_filled_chunk(&data_dir),
-            Syncs::OverlappingWal => has_overlapping_wal(&data_dir),
-            Syncs::Grouped => grouped_size() > before,
-        };
-        until("the broker syncs as intended", is_reached).await;
+        wait_for_syncs(&cluster, syncs).await;
+        // All shards wait for one group commit, so a fault must not leave it unfinished.
+        if matches!(syncs, Syncs::Grouped) && cut == 1 {
+            cluster.inject(1, Fault::HungSyncs);
+            until("a stalled disk", || metric(&cluster, 1, "synod_disk_stalled", "") == 1).await;
+            cluster.inject(1, slow);
+            wait_for_syncs(&cluster, syncs).await;
+            cluster.inject(1, Fault::FullDisk);
+            says(&cluster, 1, &["No space left"]).await;
+            cluster.inject(1, slow);
+            cluster.run("cluster health --wait=60");
+            wait_for_syncs(&cluster, syncs).await;
+        }
         let written = counters.written();
         disk.cut();
         cluster.kill_all();
@@ -104,6 +108,18 @@ async fn run(broker_count: u32, syncs: Syncs) {
     cluster.judge(workload).await;
     // The brokers end before their file system does.
     drop(cluster);
+}
+
+async fn wait_for_syncs(cluster: &TestCluster, syncs: Syncs) {
+    let grouped_size = || metric(cluster, 1, "synod_sync_grouped_bytes_total", "");
+    let (data_dir, before) = (cluster.data_dir(1), grouped_size());
+    let is_reached = || match syncs {
+        Syncs::Quick => true,
+        Syncs::OverlappingSegments => has_zero_filled_chunk(&data_dir),
+        Syncs::OverlappingWal => has_overlapping_wal(&data_dir),
+        Syncs::Grouped => grouped_size() > before,
+    };
+    until("the broker syncs as intended", is_reached).await;
 }
 
 /// Whether the header of a WAL file has the format for overlapping frames.
