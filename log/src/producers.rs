@@ -24,7 +24,7 @@ use std::collections::{HashMap, VecDeque};
 
 use crate::batch::BatchHeader;
 use crate::fields::Fields;
-use crate::transactions::Transactions;
+use crate::transactions::{MARKER_SIZE, Transactions};
 
 /// How many of a producer's last batches are remembered.
 pub const REMEMBERED_BATCH_COUNT: usize = 5;
@@ -316,12 +316,14 @@ impl ProducerStates {
         }
     }
 
-    /// A copy of the states with only the batches before `offset`.
-    pub(crate) fn before(&self, offset: u64) -> Self {
+    /// A copy of the states with only the batches before `offset`, for the producers that have such
+    /// a batch or one of `markers`.
+    pub(crate) fn before(&self, offset: u64, markers: &Transactions) -> Self {
         let states = self.states.iter().filter_map(|(id, state)| {
             let mut state = state.clone();
             state.batches.retain(|batch| batch.base_offset < offset);
-            (!state.batches.is_empty()).then_some((*id, state))
+            (!state.batches.is_empty() || markers.last_marker(*id).is_some())
+                .then_some((*id, state))
         });
         Self { states: states.collect(), clock: Clock::default() }
     }
@@ -337,21 +339,39 @@ impl ProducerStates {
     /// Encodes the state from batches before `offset` as a snapshot, for a log that starts there.
     /// Empty if there is no such state. Keeps the most recent producers that fit `max_size` bytes.
     pub fn image_at(&self, offset: u64, max_size: usize) -> Vec<u8> {
-        let newest = |state: &ProducerState| state.batches.back().map(|batch| batch.base_offset);
-        let mut before: Vec<_> = self.before(offset).states.into_iter().collect();
-        before.sort_unstable_by_key(|(_, state)| Reverse(newest(state)));
-        let mut size = HEAD_SIZE + 4;
-        let states = before.into_iter().take_while(|(_, state)| {
+        self.image_with_markers(offset, max_size, &Transactions::default())
+    }
+
+    /// Like [`image_at`](Self::image_at), with each producer's last marker if it is before
+    /// `offset`. Without it, a repetition of that marker would end the producer's next transaction.
+    pub fn image_with_markers(
+        &self,
+        offset: u64,
+        max_size: usize,
+        transactions: &Transactions,
+    ) -> Vec<u8> {
+        // Other transaction state is omitted: the batches from `offset` on have all that readers
+        // need.
+        let mut markers = transactions.markers_before(offset);
+        let mut before: Vec<_> = self.before(offset, &markers).states.into_iter().collect();
+        before.sort_unstable_by_key(|(id, state)| {
+            let marker = markers.last_marker(*id).map(|it| it.end);
+            Reverse((marker.max(state.batches.back().map(|it| it.base_offset)), *id))
+        });
+        let counts_size =
+            if markers.is_empty() { 0 } else { Transactions::default().encoded_size() };
+        let mut size = HEAD_SIZE + counts_size + 4;
+        let states = before.into_iter().take_while(|(id, state)| {
             size += PRODUCER_SIZE + state.batches.len() * BATCH_SIZE;
+            size += markers.last_marker(*id).map_or(0, |_| MARKER_SIZE);
             size <= max_size
         });
         let states: HashMap<_, _> = states.collect();
         if states.is_empty() {
             return Vec::new();
         }
-        // Transaction state is omitted: the batches from `offset` on have all that readers need.
-        let states = Self { states, clock: Clock::default() };
-        let image = states.encode(offset, None, &Transactions::default());
+        markers.retain_markers(|id| states.contains_key(&id));
+        let image = Self { states, clock: Clock::default() }.encode(offset, None, &markers);
         assert!(image.len() <= max_size, "image exceeds the size limit");
         debug_assert_eq!(Self::image_offset(&image), Some(offset), "encoding must round-trip");
         image

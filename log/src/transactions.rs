@@ -22,7 +22,7 @@ struct Ended {
 
 const ENDED_SIZE: usize = 32;
 const OPEN_SIZE: usize = 16;
-const MARKER_SIZE: usize = 24;
+pub(crate) const MARKER_SIZE: usize = 24;
 
 /// An aborted transaction, as reported to `read_committed` consumers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +71,12 @@ impl Transactions {
     /// Forgets the markers of producers that are not known any more.
     pub(crate) fn retain_markers(&mut self, is_known: impl Fn(i64) -> bool) {
         self.markers.retain(|producer_id, _| is_known(*producer_id));
+    }
+
+    /// A copy with only the last markers, as far as they lie before an offset.
+    pub(crate) fn markers_before(&self, offset: u64) -> Transactions {
+        let markers = self.markers.iter().filter(|it| it.1.end <= offset).map(|it| (*it.0, *it.1));
+        Transactions { markers: markers.collect(), ..Transactions::default() }
     }
 
     /// Forgets the markers before an offset.

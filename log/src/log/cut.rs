@@ -12,7 +12,6 @@ use crate::producers::ProducerStates;
 use crate::segment::{Segment, SegmentExtent};
 use crate::snapshots;
 use crate::storage::remove_if_there;
-use crate::transactions::Transactions;
 use crate::walk::{Frame, Walker};
 
 impl Log {
@@ -193,9 +192,14 @@ impl Log {
         self.shared.transactions_mut().trim(self.start_file.get());
     }
 
+    pub(super) fn inherited_image(&self, first: u64) -> Vec<u8> {
+        let transactions = self.shared.transactions();
+        self.producers.image_with_markers(first, snapshots::MAX_SIZE as usize, &transactions)
+    }
+
     /// Persists the producer state from the batches before `first`, the new first segment's base.
     fn inherit_at(&mut self, first: u64) -> LogResult<()> {
-        let image = self.producers.image_at(first, snapshots::MAX_SIZE as usize);
+        let image = self.inherited_image(first);
         let path = self.dir.clone();
         let written = self.snapshots.inherit(first, &image);
         written.map_err(|error| self.refused(error, &path))
@@ -229,8 +233,7 @@ impl Log {
 
     /// Durably replaces the log with an empty one that starts at `offset`, for a replica whose end
     /// lies before the leader's start. `producers` is the leader's producer state before `offset`,
-    /// as [`ProducerStates::image_at`](crate::producers::ProducerStates::image_at) encodes it; it
-    /// replaces the local state.
+    /// as [`ProducerStates::image_with_markers`] encodes it; it replaces the local state.
     ///
     /// # Errors
     /// [`LogError::OutOfRange`] if `offset` lies before the log's end; [`LogError::Shortage`]
@@ -257,8 +260,8 @@ impl Log {
         // From here on the old content is gone, whatever happens.
         self.cancel_jobs();
         self.cancel_syncs();
-        self.producers = inherited.map(|it| it.states).unwrap_or_default();
-        *self.shared.transactions_mut() = Transactions::default();
+        (self.producers, *self.shared.transactions_mut()) =
+            inherited.map(|it| (it.states, it.transactions)).unwrap_or_default();
         let begun = self.begin_empty(offset);
         self.poisoned = begun.is_err();
         begun?;

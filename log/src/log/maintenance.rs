@@ -13,7 +13,7 @@ use crate::log_error::{LogError, LogResult};
 use crate::mutex::lock_for_sync;
 use crate::segment::seal::Scrub;
 use crate::segment::{PREPARE_UNIT, Segment, seal};
-use crate::snapshots::{self, NewSnapshot};
+use crate::snapshots::NewSnapshot;
 use crate::write_policy::{self, Preallocation};
 
 /// The state of a log's background jobs: pending, in flight or deferred.
@@ -418,7 +418,7 @@ impl Log {
             first,
             producers: match paths.is_empty() {
                 true => Vec::new(),
-                false => self.producers.image_at(first, snapshots::MAX_SIZE as usize),
+                false => self.inherited_image(first),
             },
             start_file: self.start_file.clone(),
             start: self.start(),

@@ -36,7 +36,6 @@ use crate::segment::{Segment, seal};
 use crate::snapshots::{SNAPSHOT_SUFFIX, Snapshots, embedded};
 use crate::start::StartFile;
 use crate::storage::{Access, EntryKind, Storage, replace_file};
-use crate::transactions::Transactions;
 use crate::view::Shared;
 use crate::walk::{Frame, Walker};
 
@@ -308,7 +307,10 @@ impl Log {
         // Without a snapshot, keep the in-memory state from batches that were already trimmed.
         let (states, mut transactions) = match snapshot {
             Some(snapshot) => (snapshot.states, snapshot.transactions),
-            None => (self.producers.before(first), Transactions::default()),
+            None => {
+                let markers = self.shared.transactions().markers_before(first);
+                (self.producers.before(first, &markers), markers)
+            }
         };
         self.producers = states;
         for segment in segments.iter().filter(|s| s.end() > from && s.size() > 0) {

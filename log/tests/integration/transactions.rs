@@ -1,4 +1,4 @@
-//! Aborted transactions and the log's start.
+//! Transactions and the log's start.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -50,4 +50,39 @@ fn aborted_transactions_are_kept_until_the_new_log_start_is_durable() {
     assert_eq!(log.retain(0, log.end()).expect("retained"), Some(start));
     run_background(&mut log);
     assert_eq!(log.transactions().aborted_count() as u64, (log.end() - start) / 2);
+}
+
+#[test]
+fn last_markers_outlive_their_segments_and_reach_a_new_replica() {
+    let create = || {
+        let storage: Arc<dyn Storage> = Arc::new(MemoryStorage::new(0));
+        storage.create_dir(DIR.as_ref()).expect("created");
+        (Log::create(storage.clone(), DIR.as_ref(), small_config()).expect("created"), storage)
+    };
+    let (mut leader, leader_disk) = create();
+    (1..=2).for_each(|id| abort(&mut leader, id));
+    sync(&mut leader);
+    leader.roll().expect("rolled");
+    // None of this producer's remembered batches precedes the new start.
+    for sequence in 1..=5 {
+        let mut spec = BatchSpec::new(leader.end(), 1).producer(1, 0, sequence);
+        spec.is_transactional = true;
+        leader.append(&[spec.batch()]).expect("appended");
+    }
+    sync(&mut leader);
+    leader.trim(4).expect("trimmed");
+    run_background(&mut leader);
+
+    let image = |size| leader.producers().image_with_markers(4, size, &leader.transactions());
+    assert!((0..200).all(|size| image(size).len() <= size));
+    let (mut follower, follower_disk) = create();
+    follower.restart_at(4, &image(200)).expect("restarted");
+    let numbers = |mut log: Log| {
+        log.tick(0);
+        [1, 2].map(|id| log.transactions().last_marker(id).map(|it| it.number))
+    };
+    for (log, disk) in [(leader, leader_disk), (follower, follower_disk)] {
+        assert_eq!(numbers(log), [Some(2), Some(4)]);
+        assert_eq!(numbers(open(&disk, DIR.as_ref(), &small_config(), 4).0), [Some(2), Some(4)]);
+    }
 }

@@ -141,7 +141,9 @@ impl Partition {
             // A pending restart may replace the producer states that this message would carry.
             return;
         }
-        let producers = place.map(|at| self.log.producers().image_at(at, PRODUCERS_SIZE));
+        let producers = place.map(|at| {
+            self.log.producers().image_with_markers(at, PRODUCERS_SIZE, &self.log.transactions())
+        });
         let producers = producers.unwrap_or_default().into();
         let (key, is_checked) = (self.key, false);
         let message = PartitionMessage { key, message, payload, is_checked, producers };
