@@ -365,9 +365,9 @@ impl World {
             add(now + self.random.range(sync.0, sync.1) * factor, Input::Job(job));
         }
         // A tight run sends 2 KB where a broker sends 4 MiB. With equally long reads, its disk
-        // would need minutes for the backlog of a few seconds, so they are short once the load has
-        // ended.
-        let are_reads_short = self.options.tuning.tight && self.clients.quiet;
+        // would need minutes for the backlog of a few seconds. Paced reads stay long, so that the
+        // liveness check notices if clients wait for them.
+        let are_reads_short = self.options.tuning.tight && self.healed_at.is_some();
         for (job, is_read) in flushed.background {
             let (min, max) = if is_read && are_reads_short { (TURN_COST, MS) } else { background };
             // What a slow disk began has to end soon after it is healed.

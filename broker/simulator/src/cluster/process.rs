@@ -107,7 +107,7 @@ pub(crate) struct Flushed {
     pub(crate) control: BTreeMap<NodeId, Vec<ControlMessage>>,
     pub(crate) calls: Vec<(NodeId, ControlMessage)>,
     pub(crate) syncs: Vec<u64>,
-    /// Each with whether it reads the records for one message.
+    /// Each with whether it reads the records for one message, and is not paced.
     pub(crate) background: Vec<(u64, bool)>,
     pub(crate) cached_reads: Vec<u64>,
     pub(crate) journal_began: bool,
@@ -491,7 +491,7 @@ impl Process {
             flushed.syncs.push(self.begin_job(Job::Sync(sync)));
         }
         for work in outputs.work {
-            let is_read = matches!(work, Work::Read(..));
+            let is_read = matches!(&work, Work::Read(_, job) if !job.is_catch_up);
             if matches!(&work, Work::Read(_, job) if job.is_cached()) {
                 flushed.cached_reads.push(self.begin_job(Job::Work(work)));
             } else {
