@@ -388,7 +388,15 @@ impl World {
         for (key, voters) in self.replicated() {
             let decided_end = self.invariants.decided.end(key);
             let assigned = self.controller.get(key).map(|assignment| assignment.ballot);
-            lines.push(format!("{key}: assigned {assigned:?} decided {decided_end}"));
+            let compaction_end = self.controller.compaction_end(key);
+            let holders = (0..self.machines.len()).filter(|it| {
+                self.machines[*it].process.as_ref().is_some_and(|it| it.replica(key).is_some())
+            });
+            lines.push(format!(
+                "{key}: assigned {assigned:?} decided {decided_end} to compact {compaction_end} \
+                 open on {:?}",
+                Vec::from_iter(holders.map(node))
+            ));
             for voter in &voters {
                 let machine = &self.machines[machine_of(voter.0)];
                 let partition = machine.process.as_ref().and_then(|p| p.replica(key));
@@ -398,7 +406,7 @@ impl World {
                         let (r, log) = (p.replica(), p.log());
                         format!(
                             "  {voter} {:?} {} promised {} accepted {} log {}..{} durable {} \
-                             decided {} shown {} faulty {:?} corrupt {:?} {:?}",
+                             decided {} shown {} compacted {} faulty {:?} corrupt {:?} {:?}",
                             p.role(),
                             r.ballot(),
                             r.promised(),
@@ -408,6 +416,7 @@ impl World {
                             log.durable_end(),
                             r.decided_end(),
                             p.decided_end(),
+                            log.compacted_end(),
                             r.faulty_end(),
                             log.corrupt(),
                             r.followers(),
