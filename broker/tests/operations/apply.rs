@@ -77,3 +77,29 @@ fn file_is_applied_changed_pruned_and_exported_to_another_cluster() {
         bad '[queue.q]\nbackoff="soon"'   # expected a duration such as 500ms, 30s or 5m"#;
     transcript(&site, &broker, script);
 }
+
+#[test]
+fn replication_factor_is_read_and_changed_during_a_reassignment() {
+    let site = Site::new();
+    let broker = start("--set=auto_rebalance=false");
+    let _second = start(&format!("--join={} --node-id=2", broker.peer()));
+    // The throttle keeps the reassignment in progress.
+    let script = r#"
+        synod topic create t --partitions 1 --replication-factor 1
+        synod topic reassign t --to 1 --wait
+        synod topic alter t --set 'follower.replication.throttled.replicas=*'
+        synod cluster config set follower.replication.throttled.rate=1 --broker 2
+        seq -f %01000g 5000 | synod produce t --compression none
+        synod topic reassign t --to 2
+        synod apply --export > f
+        grep '^replicas' f   # replicas = 1
+        synod apply f --dry-run   # changes: 0
+        synod topic apply --file f --dry-run
+        sed -i 's/replicas = 1/replicas = 2/' f
+        synod cluster reassignments | grep t-0
+        synod apply f --yes   # ~ replicas of topic t 1 -> 2
+        synod topic alter t --unset follower.replication.throttled.replicas
+        synod cluster reassignments --wait
+        synod apply --export | grep '^replicas'   # replicas = 2"#;
+    transcript(&site, &broker, script);
+}

@@ -7,6 +7,7 @@ use synod_client_core::admin::Admin;
 use synod_client_core::cluster::Partition;
 use synod_wire::ErrorCode;
 
+use super::assignment::Assignment;
 use super::reassign::metadata_of_each_broker;
 
 /// A broker that can take replicas.
@@ -49,9 +50,24 @@ impl Placement {
         self.0.len()
     }
 
+    /// As [`Placement::resize`], for a partition that may be in a reassignment. A replica that was
+    /// about to leave may stay, because it already has the data.
+    pub(crate) fn retarget(&mut self, assignment: &Assignment, count: usize) -> Option<Vec<i32>> {
+        let mut partition = assignment.target.clone();
+        if partition.replicas.len() == count {
+            return Some(partition.replicas);
+        }
+        for id in &assignment.origin {
+            if self.0.contains_key(id) && !partition.replicas.contains(id) {
+                partition.replicas.push(*id);
+            }
+        }
+        self.resize(&partition, count)
+    }
+
     /// `count` replicas for the partition, which copy as little as possible and span as many racks
     /// as possible. `None` if there are too few brokers.
-    pub(crate) fn resize(&mut self, partition: &Partition, count: usize) -> Option<Vec<i32>> {
+    fn resize(&mut self, partition: &Partition, count: usize) -> Option<Vec<i32>> {
         let current = &partition.replicas;
         let (mut chosen, pool): (Vec<i32>, Vec<i32>) = match count < current.len() {
             true => (Vec::new(), current.clone()),
@@ -107,6 +123,14 @@ mod tests {
             offline: Vec::new(),
             error: ErrorCode::NONE,
         }
+    }
+
+    #[test]
+    fn replica_that_was_leaving_stays_unless_its_broker_is_drained() {
+        let moving = Assignment { target: partition(&[2], &[3]), origin: vec![3] };
+        assert_eq!(brokers("---").retarget(&moving, 1), Some(vec![2]));
+        assert_eq!(brokers("---").retarget(&moving, 2), Some(vec![2, 3]));
+        assert_eq!(brokers("--").retarget(&moving, 2), Some(vec![2, 1]));
     }
 
     #[test]

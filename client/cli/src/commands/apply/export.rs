@@ -11,6 +11,7 @@ use super::plan::acls_if_enabled;
 use super::sections;
 use crate::access::admin_args::AdminArgs;
 use crate::commands::queue::configure::{DEAD_LETTER_TOPIC, own_configs};
+use crate::reassignment::assignment;
 use crate::terminal::output::{Failure, all_well, complain, print};
 use crate::terminal::progress::Progress;
 
@@ -43,13 +44,12 @@ pub(super) async fn run(args: &AdminArgs) -> Result<(), Failure> {
 }
 
 async fn add_topics(admin: &Admin, file: &mut Value) -> Result<(), Failure> {
-    let (topics, moves) = (admin.topics().await?, admin.reassignments().await.unwrap_or_default());
+    let topics = admin.topics().await?;
     let mut progress = Progress::new("topics", Some(topics.len() as u64));
     for (count, topic) in (0..).zip(topics.iter().filter(|it| !it.is_internal)) {
         progress.show(count);
-        let moving = moves.iter().find(|it| it.partition.topic == topic.name);
-        let current = topic.partitions.first().map_or(1, |it| it.replicas.len());
-        let replicas = moving.map_or(current, |it| it.replicas.len() - it.removing.len());
+        let topic = assignment::settled(admin, topic).await?;
+        let replicas = topic.partitions.first().map_or(1, |first| first.replicas.len());
         let mut entry = json!({"partitions": topic.partitions.len(), "replicas": replicas});
         let configs = admin.describe_config(&ConfigResource::Topic(topic.name.to_string())).await?;
         for it in configs.into_iter().filter(|it| it.source == ConfigSource::Topic) {

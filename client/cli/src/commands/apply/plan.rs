@@ -19,7 +19,7 @@ use crate::commands::topic::alter::resize;
 use crate::commands::topic::apply as topics;
 use crate::commands::topic::apply::file::WantedTopic;
 use crate::commands::topic::apply::plan::{Action, Step};
-use crate::reassignment::reassign;
+use crate::reassignment::{assignment, reassign};
 use crate::terminal::output::{Failure, complain};
 
 /// `queue create` sets these, so a queue keeps them if the file omits them.
@@ -95,6 +95,7 @@ impl Plan {
         for WantedTopic { name, replicas, .. } in &mut wanted {
             let Some(found) = metadata.topic(name) else { continue };
             let Some(to) = replicas.take() else { continue };
+            let found = assignment::settled(admin, found).await?;
             let mut factors = found.partitions.iter().map(|it| it.replicas.len() as i16);
             if let Some(from) = factors.find(|it| *it != to) {
                 let diff = vec![format!("~ replicas of topic {name} {from} -> {to}")];

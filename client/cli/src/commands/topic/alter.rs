@@ -1,14 +1,13 @@
 //! `synod topic alter`
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
-use synod_client_core::admin::{Admin, ConfigChange, ConfigResource, Reassignment};
+use synod_client_core::admin::{Admin, ConfigChange, ConfigResource};
 use synod_client_core::cluster::TopicPartition;
 
 use super::args::AlterArgs;
 use crate::arguments::topic_names::{self, Patterns};
 use crate::inspection::retention::{Expiring, Preview};
+use crate::reassignment::assignment;
 use crate::reassignment::copying::ids;
 use crate::reassignment::placement::Placement;
 use crate::reassignment::reassign::{self, Targets};
@@ -147,57 +146,37 @@ pub(crate) async fn resize(admin: &Admin, topic: &str, factor: i16) -> Result<Ta
         .collect())
 }
 
-/// Plans the reassignments that give topics a replication factor.
+/// Plans the reassignments that give topics a replication factor. They replace any that are in
+/// progress.
 struct Planner {
     factor: usize,
     placement: Placement,
-    in_progress: BTreeMap<TopicPartition, Reassignment>,
 }
 
 impl Planner {
     async fn new(admin: &Admin, factor: usize) -> Result<Self, Failure> {
-        let in_progress = admin.cluster().retry(|| admin.reassignments()).await?;
-        let in_progress = in_progress.into_iter().map(|it| (it.partition.clone(), it)).collect();
-        Ok(Self { factor, placement: Placement::of_cluster(admin).await?, in_progress })
+        Ok(Self { factor, placement: Placement::of_cluster(admin).await? })
     }
 
     async fn plan(&mut self, admin: &Admin, name: &str) -> Result<Replication, Failure> {
         let (factor, topic) = (self.factor, topic_names::find(admin.cluster(), name).await?);
         let mut reassignments = Vec::new();
-        for partition in &topic.partitions {
-            let key = TopicPartition::new(name, partition.index);
-            let (from, to) = match self.in_progress.get(&key) {
-                Some(it) => {
-                    (without(&it.replicas, &it.adding), without(&it.replicas, &it.removing))
-                }
-                None if partition.replicas.len() == factor => continue,
-                None => {
-                    let to = self.placement.resize(partition, factor).ok_or_else(|| {
-                        Failure::failed(format!(
-                            "topic {name}: too few brokers for replication factor {factor}: {} \
-                             are reachable and neither drained nor in maintenance",
-                            self.placement.broker_count()
-                        ))
-                    })?;
-                    (partition.replicas.clone(), to)
-                }
-            };
-            if to.len() != factor {
-                return Err(Failure::failed(format!(
-                    "{key} is being reassigned to {} replicas: wait for that, or run synod topic \
-                     reassign {name} --partition {} --cancel",
-                    to.len(),
-                    partition.index
-                )));
+        for assignment in assignment::read(admin, &topic).await? {
+            if assignment.origin.len() == factor && assignment.replication_factor() == factor {
+                continue;
             }
-            reassignments.push(Resized { partition: partition.index, from, to });
+            let to = self.placement.retarget(&assignment, factor).ok_or_else(|| {
+                Failure::failed(format!(
+                    "topic {name}: too few brokers for replication factor {factor}: {} are \
+                     reachable and neither drained nor in maintenance",
+                    self.placement.broker_count()
+                ))
+            })?;
+            let partition = assignment.target.index;
+            reassignments.push(Resized { partition, from: assignment.origin, to });
         }
         Ok(Replication { replication_factor: factor, reassignments })
     }
-}
-
-fn without(all: &[i32], others: &[i32]) -> Vec<i32> {
-    all.iter().filter(|id| !others.contains(id)).copied().collect()
 }
 
 fn print_altered(altered: &Altered, has_waited: bool) -> Result<(), Failure> {

@@ -14,6 +14,7 @@ use synod_security::encoding::text_of_file;
 
 use super::args::ApplyArgs;
 use crate::inspection::retention::Preview;
+use crate::reassignment::assignment;
 use crate::terminal::output::{Failure, all_well, complain, print, warn};
 use crate::terminal::progress::Progress;
 use crate::terminal::prompt;
@@ -93,6 +94,10 @@ pub(crate) async fn plan(admin: &Admin, wanted: &[WantedTopic]) -> Result<Vec<St
         steps.push(match found {
             None => Step::create(wanted),
             Some(topic) => {
+                let topic = match wanted.replicas {
+                    Some(_) => &assignment::settled(admin, topic).await?,
+                    None => topic.as_ref(),
+                };
                 let resource = ConfigResource::Topic(wanted.name.clone());
                 Step::change(wanted, topic, &admin.describe_config(&resource).await?)
             }
