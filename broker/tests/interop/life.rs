@@ -198,11 +198,11 @@ async fn kafkas_tools_see_and_change_the_cluster() {
     run_on(
         &bootstrap,
         &[
-            step(FEATURES, "describe").shows("synod.version").shows("FinalizedVersionLevel: 8"),
-            step(FEATURES, "upgrade --feature synod.version=8").shows("was upgraded to 8"),
-            step(FEATURES, "upgrade --feature synod.version=9")
+            step(FEATURES, "describe").shows("synod.version").shows("FinalizedVersionLevel: 9"),
+            step(FEATURES, "upgrade --feature synod.version=9").shows("was upgraded to 9"),
+            step(FEATURES, "upgrade --feature synod.version=10")
                 .fails()
-                .shows("supports only cluster version 8"),
+                .shows("supports only cluster version 9"),
             step(FEATURES, "downgrade --feature synod.version=4")
                 .fails()
                 .shows("cannot be lowered"),

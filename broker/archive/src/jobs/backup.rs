@@ -110,7 +110,7 @@ fn contents(
             id,
             name: topic.name.to_string(),
             configs: topic.configs.clone(),
-            replication_factor: topic.partitions.first().map_or(1, |it| it.replicas.len()),
+            replication_factor: topic.partitions.first().map_or(1, |it| it.target().len()),
             partitions: partitions.collect(),
         }
     });

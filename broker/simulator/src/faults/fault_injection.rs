@@ -77,6 +77,7 @@ impl World {
             Fault::DiskFull { broker, lasts } => {
                 // Not a byte more than there is.
                 self.machines[broker].storage.set_capacity(Some(0));
+                self.invariants.state.chosen.note_low_disk(broker as u32 + 1);
                 self.machines[broker].was_full = true;
                 self.agenda.add(now + lasts, Event::Undo(Undo::Space(broker)));
             }

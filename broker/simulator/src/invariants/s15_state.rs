@@ -10,6 +10,7 @@ use synod_log::key::PartitionKey;
 use synod_paxos::{Ballot, NodeId};
 use synod_wire::batch::Batches;
 
+use crate::checks::assignments::Chosen;
 use crate::checks::violation::{Checked, Violation, demand};
 use synod_node::metadata::{LEVEL, MetadataImage, MetadataRecord};
 use synod_node::metadata_quorum::decode;
@@ -34,6 +35,7 @@ pub(crate) struct ExpectedState {
     /// Up to where the log is decided at least, if that could not be read.
     unseen_end: u64,
     pub(crate) undeleted_count: usize,
+    pub(crate) chosen: Chosen,
 }
 
 impl ExpectedState {
@@ -68,6 +70,7 @@ impl ExpectedState {
                 )?;
                 let before = self.hosts_of(&record);
                 StateMachine::apply(&mut self.newest, offset, &record).map_err(failed)?;
+                self.chosen.apply(&record, &self.newest);
                 let after = self.hosts_of(&record);
                 self.released.extend(before.difference(&after).map(|it| (*it, offset)));
                 match record {
@@ -92,6 +95,7 @@ impl ExpectedState {
                     _ => {}
                 }
             }
+            self.chosen.check(&self.newest)?;
             news = true;
             self.images.insert(self.newest.end(), self.newest.clone());
         }

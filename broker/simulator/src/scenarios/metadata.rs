@@ -3,15 +3,17 @@
 use std::ops::Range;
 
 use synod_log::key::PartitionKey;
-use synod_node::controller::request::Operate;
+use synod_node::controller::request::{ChangeReplicas, NewReplicas, Operate};
 use synod_node::controller::{Ask, ControllerRequest};
 use synod_node::metadata::MetadataImage;
+use synod_node::metadata::cordon::REBALANCING;
+use synod_node::metadata::record::ConfigScope;
 use synod_node::metadata_quorum::METADATA_KEY;
 use synod_paxos::Role;
 use synod_wire::messages::operate_cluster::ClusterOperation;
 
 use super::run_scenario;
-use crate::agenda::{Micros, SECOND};
+use crate::agenda::{MS, Micros, SECOND};
 use crate::cluster::process::{Input, machine_of};
 use crate::faults::plan::{Fault, StorageFault};
 use crate::options::Options;
@@ -135,5 +137,41 @@ fn replay_that_fails_in_a_power_loss_is_not_a_violation() {
         world.turn(broker, vec![Input::Job(replay(world).unwrap())]).unwrap();
         let machine = &world.machines[broker];
         assert!(!machine.is_up() || !machine.storage.is_powered(), "the replay lost power");
+    });
+}
+
+/// Assigns all six partitions of the first topic to the same brokers, which is far from balanced.
+fn assign_all(replicas: &[i32]) -> Ask {
+    let partitions = (0..6).map(|partition| NewReplicas {
+        topic: "lasting".into(),
+        partition,
+        replicas: Some(replicas.to_vec()),
+    });
+    Ask::ChangeReplicas(ChangeReplicas { partitions: partitions.collect(), may_change_count: true })
+}
+
+#[test]
+#[ignore = "slow: only computes"]
+fn reassignment_at_any_stage_of_a_rebalance_is_not_undone() {
+    let is_at_rest = |world: &World| {
+        let is_rebalancing =
+            world.controller.image().has_flag(ConfigScope::AllBrokers, REBALANCING);
+        !is_rebalancing && !world.controller.is_moving()
+    };
+    run_scenario(&Options::calm(3, 1), |world| {
+        world.settle();
+        for delay_ms in [0, 5, 25, 50, 75, 100, 200, 400] {
+            world.ask_controller([assign_all(&[1])]);
+            world.settle();
+            world.ask_controller([Ask::Operate(Operate::new(ClusterOperation::Rebalance, false))]);
+            world.run_until(world.now + delay_ms * MS).unwrap();
+            world.ask_controller([assign_all(&[1, 2])]);
+            world.settle();
+            world.reach("the rebalance has ended", is_at_rest);
+            for (key, known) in world.controller.image().partitions() {
+                let numbers: Vec<_> = known.replicas.iter().map(|id| id.number()).collect();
+                assert_eq!(numbers, [1, 2], "{key}, after {delay_ms} ms");
+            }
+        }
     });
 }

@@ -142,8 +142,17 @@ impl World {
 
     /// Gives some partition other replicas, or takes that back.
     fn next_move(&mut self) -> Ask {
-        let all: Vec<_> = self.controller.partitions().collect();
-
+        let mut all: Vec<_> = self.controller.partitions().collect();
+        let image = self.controller.image();
+        let is_moving = |(name, index, _): &(String, i32, usize)| {
+            image
+                .topic(name)
+                .is_some_and(|topic| topic.partitions[*index as usize].change.is_some())
+        };
+        // Some requests compete with a move that is in progress, which is often an automatic one.
+        if all.iter().any(is_moving) && self.random.chance(25) {
+            all.retain(is_moving);
+        }
         let (topic, partition, count) = all[self.random.index(all.len())].clone();
         let replicas = (!self.random.chance(15)).then(|| {
             let mut brokers: Vec<i32> =

@@ -50,8 +50,8 @@ pub(super) fn add_partitions(
                 Some(sets) => manual_assignment(draft.image(), topic, sets, added)?,
                 None => {
                     check_partition_limits(draft.image(), context, added, remaining)?;
-                    // A topic grows with as many replicas as its first partition has.
-                    let replicas = topic.partition(0).map_or(1, |first| first.replicas.len());
+                    // A topic grows with as many replicas as its first partition will have.
+                    let replicas = topic.partition(0).map_or(1, |first| first.target().len());
                     let leaders: Vec<_> =
                         topic.partitions.iter().map(|it| it.replicas[0]).collect();
                     place(&mut placement, topic_id, &leaders, added, replicas)?
@@ -98,6 +98,6 @@ fn manual_assignment(
         );
         return Err(AdminError::new(Kind::InvalidReplicaAssignment, message));
     }
-    let mut size = topic.partition(0).map(|first| first.replicas.len());
+    let mut size = topic.partition(0).map(|first| first.target().len());
     sets.iter().map(|set| check_replica_set(image, set, &mut size)).collect()
 }

@@ -36,7 +36,8 @@ pub fn change_replicas(
             return Err(AdminError::new(Kind::InvalidRequest, message));
         }
         records.extend(change(image, &leadership, item, request.may_change_count)?);
-        let topic = image.topic(&item.topic).filter(|_| item.replicas.is_some());
+        // A cancellation pins too, or the rebalancer would start the same move again.
+        let topic = image.topic(&item.topic);
         records.extend(topic.and_then(|it| image.pinning(it.id, item.partition as usize, 1)));
         Ok(())
     });

@@ -32,7 +32,7 @@ pub use super::broker_image::BrokerImage;
 use super::ids::{BrokerId, TopicId};
 use super::membership::Membership;
 use super::mirror::{Mirror, MirroredPartition, MirroredTopic};
-use super::record::{ClusterSnapshot, ConfigScope, MetadataRecord};
+use super::record::{ClusterSnapshot, ConfigScope, MetadataRecord, PIN_LEVEL};
 use super::{CompactionImage, METADATA_TOPIC, ReplicaChange, TopicMap};
 use crate::planted::{PlantedBug, is_planted};
 use crate::security::SecurityImage;
@@ -159,7 +159,7 @@ pub struct PartitionImage {
     /// What it has in the object store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archived: Option<Arc<Archived>>,
-    /// An operator has chosen its preferred leader.
+    /// An operator has chosen its replicas and their order.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_pinned: bool,
 }
@@ -516,11 +516,14 @@ impl MetadataImage {
     }
 
     fn change_partition(&mut self, topic: TopicId, index: u32, record: &MetadataRecord) -> Applied {
+        let keeps_pins = self.version >= PIN_LEVEL;
         let topic = self.topics.edit(topic).ok_or(NO_TOPIC)?;
         let is_counted = !topic.is_deleted();
         let partition = topic.partitions.get_mut(index as usize).ok_or("no such partition")?;
         let old = partition.replicas.clone();
+        let stays_pinned = keeps_pins && partition.is_pinned;
         partition.apply_record(record, self.end)?;
+        partition.is_pinned |= stays_pinned;
         if is_counted {
             self.loads.replace(&old, &partition.replicas);
         }

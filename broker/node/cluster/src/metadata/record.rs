@@ -233,9 +233,9 @@ pub enum MetadataRecord {
     TopicUndeleted { topic: TopicId },
     /// The backups, or a partition's objects, have changed.
     ArchiveChanged { change: Box<ArchiveChange> },
-    /// An operator has chosen the preferred leaders of these partitions, so balancing keeps them.
+    /// An operator has chosen the replicas of these partitions, so balancing keeps them.
     LeadersPinned { topic: TopicId, partitions: Range<u32> },
-    /// Balancing may change all preferred leaders of the topic again.
+    /// Balancing may move all partitions of the topic again.
     LeadersUnpinned { topic: TopicId },
 }
 
@@ -266,7 +266,7 @@ impl From<MirrorChange> for MetadataRecord {
 /// What this version understands: the metadata records up to [`MetadataRecord::SnapshotEnded`], and
 /// all that has a level below. Nothing is written, and nothing offered to clients, that a
 /// registered broker would refuse.
-pub const LEVEL: u16 = STATUS_LEVEL;
+pub const LEVEL: u16 = PIN_LEVEL;
 
 /// From this level on brokers know of compaction.
 pub const COMPACTION_LEVEL: u16 = 1;
@@ -309,6 +309,9 @@ pub const WAL_OVERLAP_LEVEL: u16 = 8;
 
 /// The level from which leaders report their traffic, and can be pinned.
 pub const TRAFFIC_LEVEL: u16 = 8;
+
+/// The level from which a partition stays pinned when its leader or its replicas change.
+pub const PIN_LEVEL: u16 = 9;
 
 /// The cluster without its topics, as a snapshot has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -80,6 +80,7 @@ impl Rebalancer {
             Record::BrokerLost { .. }
             | Record::BrokerReturned { .. }
             | Record::BrokerRegistered { .. }
+            | Record::MembershipChanged { .. }
             | Record::ConfigSet {
                 resource: ConfigScope::Broker(_) | ConfigScope::AllBrokers,
                 ..
@@ -88,6 +89,8 @@ impl Rebalancer {
                 resource: ConfigScope::Broker(_) | ConfigScope::AllBrokers,
                 ..
             } => self.forget_plan(),
+            // The moves that have not begun may include these partitions.
+            Record::LeadersPinned { .. } => self.plan.clear(),
             Record::TopicDeleted { topic } => {
                 Arc::make_mut(&mut self.survey).sizes.retain(|key, _| key.topic != topic.bytes())
             }

@@ -8,7 +8,7 @@ use synod_cluster::controller::pacing::Pacing;
 use synod_cluster::controller::request::{Resign, ResignReason, Resigned};
 use synod_cluster::controller::undelete::Purger;
 use synod_cluster::controller::{
-    Ask, Census, ControllerContext, Resignations, failover, should_yield,
+    Ask, Census, ControllerContext, Resignations, drop_outdated, failover, should_yield,
 };
 use synod_cluster::failure_detection::connectivity::Connectivity;
 use synod_cluster::metadata::{MetadataImage, MetadataRecord, TopicId};
@@ -144,15 +144,9 @@ impl Supervisor {
         report(&records);
         self.in_flight.store(true, Relaxed);
         let in_flight = Arc::clone(&self.in_flight);
+        let planned = image.clone();
         log.submit(
-            // Requests before this one may have changed what was planned for.
-            move |image: &MetadataImage| {
-                let mut ahead = image.clone();
-                let mut records = records;
-                records.retain(|record| !purges_restored_topic(image, record));
-                records.retain(|record| ahead.apply(ahead.end(), record).is_ok());
-                (records, ())
-            },
+            move |current: &MetadataImage| (drop_outdated(&planned, current, records), ()),
             move |outcome| {
                 if let Err(reason) = outcome {
                     tracing::warn!(
@@ -164,10 +158,6 @@ impl Supervisor {
             },
         );
     }
-}
-
-fn purges_restored_topic(image: &MetadataImage, record: &MetadataRecord) -> bool {
-    matches!(record, MetadataRecord::TopicDeleted { topic } if image.topic_by_id(*topic).is_some())
 }
 
 /// Tells the operator.

@@ -32,13 +32,8 @@ impl Layout<'_> {
             return;
         }
         let mut offers = BTreeMap::<BrokerId, BTreeSet<Offer>>::new();
-        for (index, slot) in self.slots.iter().enumerate().filter(|(_, it)| self.is_at_rest(it)) {
-            for broker in slot
-                .replicas
-                .iter()
-                .skip(slot.known.is_pinned.into())
-                .filter(|it| self.loads.contains_key(it))
-            {
+        for (index, slot) in self.slots.iter().enumerate().filter(|(_, it)| self.is_movable(it)) {
+            for broker in slot.replicas.iter().filter(|it| self.loads.contains_key(it)) {
                 offers.entry(*broker).or_default().insert(offer(slot, index));
             }
         }
@@ -103,15 +98,14 @@ impl Layout<'_> {
         self.slots.iter().for_each(|slot| *leads.entry(slot.replicas[0]).or_default() += 1);
         let slack = 1 + (2.0 * tolerance * self.slots.len() as f64) as usize / self.loads.len();
         let mut order: Vec<usize> =
-            (0..self.slots.len()).filter(|it| self.is_at_rest(&self.slots[*it])).collect();
+            (0..self.slots.len()).filter(|it| self.is_movable(&self.slots[*it])).collect();
         order.sort_by_cached_key(|index| offer(&self.slots[*index], *index).1);
         let (mut rates, limit) = self.leader_rates();
         for index in order {
-            let Slot { replicas, known, rate, .. } = &mut self.slots[index];
+            let Slot { replicas, rate, .. } = &mut self.slots[index];
             let first = replicas[0];
             let may = |it: &BrokerId| {
-                !known.is_pinned
-                    && rates.get(it).is_some_and(|it| *rate == 0 || it + *rate <= limit)
+                rates.get(it).is_some_and(|it| *rate == 0 || it + *rate <= limit)
                     && (takers.contains(it) || takers.contains(&first))
             };
             let others = replicas.iter().enumerate().filter(|(_, it)| may(it));

@@ -108,6 +108,11 @@ impl<'a> Layout<'a> {
         slot.known.change.is_none() && slot.replicas.iter().all(|it| self.image.is_live(*it))
     }
 
+    /// Whether a partition may move only to improve the balance.
+    pub(super) fn is_movable(&self, slot: &Slot<'_>) -> bool {
+        !slot.known.is_pinned && self.is_at_rest(slot)
+    }
+
     pub(super) fn shift(&mut self, index: usize, from: BrokerId, to: BrokerId) {
         let Slot { replicas, size, .. } = &mut self.slots[index];
         replicas.iter_mut().filter(|it| **it == from).for_each(|it| *it = to);
@@ -207,7 +212,7 @@ impl<'a> Layout<'a> {
                 let from = slot.replicas[place];
                 let crowd = self.neighbours(slot, from, from);
                 if crowd > 0
-                    && self.is_at_rest(slot)
+                    && self.is_movable(slot)
                     && let Some(to) = self.substitute(slot, Some(from), mean)
                     && self.neighbours(slot, from, to) < crowd
                     && self.may_balance(slot, from, to)

@@ -21,6 +21,8 @@ pub fn free_space(image: &MetadataImage, survey: &Survey, short: &[(BrokerId, Di
         // The largest that are not too large come first, so that few moves copy few bytes.
         offers
             .sort_unstable_by_key(|(size, index)| (*size > excess, size.abs_diff(excess), *index));
+        // A pinned partition moves only if the others do not free enough.
+        offers.sort_by_key(|(_, index)| layout.slots[*index].known.is_pinned);
         for (size, index) in offers {
             let slot = &layout.slots[index];
             if excess > 0

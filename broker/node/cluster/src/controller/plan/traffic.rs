@@ -64,9 +64,8 @@ impl Traffic {
         let slots = layout.slots.iter().enumerate().filter(|(_, it)| {
             it.rate > 0
                 && givers.contains(&it.replicas[0])
-                && !it.known.is_pinned
                 && !self.moved.contains_key(&it.key)
-                && layout.is_at_rest(it)
+                && layout.is_movable(it)
         });
         let mut candidates = Vec::from_iter(slots.map(|(index, it)| (it.rate, index)));
         candidates.sort_unstable();

@@ -7,10 +7,13 @@ use synod_wire::messages::operate_cluster::{ClusterOperation as Operation, Outlo
 use super::{failover::Net, *};
 use crate::controller::{
     admit, advance_replicas, begin_moves, change_replicas, operate,
-    plan::{Survey, plan},
+    plan::{Move, Survey, plan},
     request::{Admit, AdvanceReplicas, ChangeReplicas, LedPartition, NewReplicas, Operate},
+    request::{CreatePartitions, MorePartitions},
     unblock,
 };
+use crate::metadata::cordon::{REBALANCING, flag};
+use crate::metadata::record::{ConfigScope, PIN_LEVEL};
 use crate::metadata::{AdminErrorKind as Kind, Membership, PartitionImage, ReplicaChange};
 
 fn ids(brokers: &[u32]) -> Vec<BrokerId> {
@@ -254,4 +257,104 @@ fn broker_awaits_its_vote_until_the_new_voters_decide_alone() {
     assert_eq!(awaiting(3, &membership), [2], "the old voters are still needed");
     membership.old_voters.clear();
     assert_eq!(awaiting(3, &membership), [0; 0]);
+}
+
+/// A partition on brokers 1 and 2, and the rebalancer's records that move it to 1 and 3.
+fn automatic_move() -> (Net, Vec<MetadataRecord>) {
+    let mut net = founders(4).with_partition(&[1, 2]);
+    ask(&mut net, Operation::Rebalance).unwrap();
+    let key = net.cluster.image.topic_id("t").unwrap().partition(0);
+    let mut moves = vec![Move { key, from: ids(&[1, 2]), to: ids(&[1, 3]), stuck: None }];
+    let records = begin_moves(&net.cluster.image, &net.connectivity, &mut moves);
+    assert_eq!(records.len(), 1);
+    (net, records)
+}
+
+#[test]
+fn automatic_move_is_dropped_if_an_operator_came_first() {
+    let requests: [fn(&mut Net); 5] = [
+        |net| assert_eq!(change(net, Some(&[1, 2])), None),
+        |net| assert_eq!(change(net, Some(&[1, 2, 4])), None),
+        |net| assert!(ask(net, Operation::Drain(3)).is_ok()),
+        |net| assert!(ask(net, Operation::BeginMaintenance(3)).is_ok()),
+        |net| {
+            toggle(net, 3);
+            ask(net, Operation::Remove(3)).unwrap();
+        },
+    ];
+    for (index, request) in requests.into_iter().enumerate() {
+        let (mut net, records) = automatic_move();
+        let planned = net.cluster.image.clone();
+        net.cluster = net.cluster.with_topic("unrelated", 1);
+        assert_eq!(drop_outdated(&planned, &net.cluster.image, records.clone()), records);
+        net.cluster.image = planned.clone();
+        request(&mut net);
+        assert_eq!(drop_outdated(&planned, &net.cluster.image, records), [], "request {index}");
+    }
+}
+
+#[test]
+fn failover_to_a_much_higher_round_does_not_restore_the_previous_replicas() {
+    let mut net = founders(3).with_partition(&[1, 2]);
+    let planned = net.cluster.image.clone();
+    let failover = MetadataRecord::LeaderAssigned {
+        topic: planned.topic_id("t").unwrap(),
+        partition: 0,
+        leader: BrokerId(1),
+        round: 9,
+        replicas: ids(&[1, 2]),
+    };
+    change(&mut net, Some(&[2, 1]));
+    assert_eq!(drop_outdated(&planned, &net.cluster.image, vec![failover]), []);
+}
+
+#[test]
+fn end_of_a_rebalance_does_not_cancel_the_next_one() {
+    let (mut net, _) = automatic_move();
+    let planned = net.cluster.image.clone();
+    let end = vec![flag(ConfigScope::AllBrokers, REBALANCING, false)];
+    assert_eq!(drop_outdated(&planned, &planned, end.clone()), end);
+    ask(&mut net, Operation::Rebalance).unwrap();
+    assert_eq!(drop_outdated(&planned, &net.cluster.image, end), []);
+}
+
+#[test]
+fn operator_replaces_or_cancels_an_automatic_move_and_the_partition_stays_pinned() {
+    let wanted: &[i32] = &[4, 2, 1];
+    let cases = [(Some(wanted), 0..4, ids(&[4, 2, 1])), (None, 0..2, ids(&[1, 2]))];
+    for (replicas, step_counts, expected) in cases {
+        for step_count in step_counts {
+            let (mut net, records) = automatic_move();
+            net.cluster.take(records);
+            (0..step_count).for_each(|_| advance(&mut net));
+            assert_eq!(change(&mut net, replicas), None);
+            (0..3).for_each(|_| advance(&mut net));
+            assert_eq!(*partition(&net).replicas, *expected);
+            assert!(partition(&net).is_pinned, "{replicas:?} after {step_count} steps");
+        }
+    }
+}
+
+/// Brokers of both releases must build the same image, because they compare it with snapshots.
+#[test]
+fn new_round_releases_a_pin_at_cluster_version_8() {
+    let mut net = Net::of(3).with_partition(&[1]);
+    net.cluster.take(vec![MetadataRecord::VersionRaised { version: PIN_LEVEL - 1 }]);
+    change(&mut net, Some(&[2]));
+    assert!(partition(&net).is_pinned);
+    advance(&mut net);
+    assert!(!partition(&net).is_pinned);
+}
+
+#[test]
+fn partitions_added_during_a_reassignment_get_its_replication_factor() {
+    for assignments in [None, Some(vec![vec![2, 3]])] {
+        let mut net = founders(3).with_partition(&[1]);
+        change(&mut net, Some(&[1, 2]));
+        let topics = vec![MorePartitions { name: "t".into(), count: 2, assignments }];
+        let request = CreatePartitions { topics, validate_only: false };
+        let (records, _) = create_partitions(&net.cluster.image, &request, &net.cluster.context);
+        net.cluster.take(records);
+        assert_eq!(net.cluster.image.topic("t").unwrap().partitions[1].replicas.len(), 2);
+    }
 }

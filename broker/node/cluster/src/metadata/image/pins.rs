@@ -1,4 +1,4 @@
-//! Preferred leaders that an operator has chosen.
+//! Pinned partitions: an operator has chosen their replicas, so balancing does not move them.
 
 use std::ops::Range;
 
