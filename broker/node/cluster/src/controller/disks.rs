@@ -12,6 +12,10 @@ use crate::metadata::BrokerId;
 const RESERVED: f64 = 0.05;
 const MAX_RESERVED_SIZE: f64 = (1 << 30) as f64;
 
+/// An automatic replacement leaves space for its target's replicas to grow by this fraction, as
+/// they do between two retention checks. On a disk of its own that is about [`RELIEVED`].
+const GROWTH: f64 = 0.25;
+
 /// Below this a disk gives replicas away, and is avoided for new ones.
 const LOW: f64 = 0.15;
 
@@ -81,6 +85,13 @@ impl Disks {
     pub fn can_hold(&self, broker: BrokerId, size: u64) -> bool {
         let reserved = |it: &Disk| RESERVED.min(MAX_RESERVED_SIZE / it.total_size.max(1) as f64);
         size == 0 || self.0.get(&broker).is_none_or(|it| it.free_after(size) >= reserved(it))
+    }
+
+    /// Whether a broker can take `size` bytes, and the `stored_size` bytes of replicas that it then
+    /// has can still grow.
+    pub fn leaves_headroom(&self, broker: BrokerId, size: u64, stored_size: u64) -> bool {
+        let needed_size = size.saturating_add((stored_size as f64 * GROWTH) as u64);
+        self.0.get(&broker).is_none_or(|disk| disk.free_size >= needed_size)
     }
 
     /// Whether a broker still has plenty of space after taking `size` bytes.

@@ -58,6 +58,13 @@ pub struct Move {
     pub stuck: Option<String>,
 }
 
+impl Move {
+    /// Whether it is stuck because the copy would not fit on any disk.
+    pub fn lacks_space(&self) -> bool {
+        self.stuck.as_deref() == Some(layout::NO_SPACE)
+    }
+}
+
 /// All moves that are wanted, those of the brokers' own state first.
 pub fn plan(image: &MetadataImage, survey: &Survey) -> Vec<Move> {
     let is_general = image.has_flag(ConfigScope::AllBrokers, REBALANCING);

@@ -37,6 +37,9 @@ const FULL_TICKS: u64 = 20;
 /// Time between two checks of the free disk space: 5 s.
 const SPACE_TICKS: u64 = 100;
 
+/// Least time between two warnings about copies that do not fit: 10 minutes.
+const WARNING_TICKS: u64 = 12_000;
+
 #[derive(Debug, Default)]
 pub(super) struct Rebalancer {
     /// The round of the metadata group in which it has acted last.
@@ -62,6 +65,8 @@ pub(super) struct Rebalancer {
     plan: Vec<Move>,
     /// The end of the metadata when they were planned.
     planned_end: u64,
+    /// The earliest tick for the next warning about copies that do not fit.
+    warning_tick: u64,
 }
 
 impl Rebalancer {
@@ -161,13 +166,12 @@ impl Rebalancer {
                 );
             }
         }
-        let is_surveyed = tick >= since + SURVEY_TICKS
-            || !self.survey.sizes.is_empty()
-            || takers(image).next().is_none();
+        // Until the leaders have reported their sizes, every copy would seem to fit.
+        let is_surveyed = tick >= since + SURVEY_TICKS;
         if self.plan.is_empty() && is_news && is_surveyed && tick >= self.plan_tick {
             (self.plan, self.planned_end, self.plan_tick) =
                 (plan(image, &self.survey), image.end(), tick + PLAN_TICKS);
-            self.plan.retain(|it| it.stuck.is_none());
+            self.drop_stuck_moves(tick);
             let is_done =
                 || self.plan.is_empty() && image.partitions().all(|(_, it)| it.change.is_none());
             if takers(image).next().is_some() && is_done() {
@@ -180,6 +184,20 @@ impl Rebalancer {
             records.extend(begin_moves(image, connectivity, &mut self.plan));
         }
         records
+    }
+
+    fn drop_stuck_moves(&mut self, tick: u64) {
+        let partitions = self.plan.iter().filter(|planned| planned.lacks_space()).count();
+        if partitions > 0 && tick >= self.warning_tick {
+            self.warning_tick = tick + WARNING_TICKS;
+            tracing::warn!(
+                partitions,
+                "not copying the replicas of a lost or drained broker, because too little disk \
+                 space would remain; add a broker or free space, and see synod cluster \
+                 reassignments"
+            );
+        }
+        self.plan.retain(|planned| planned.stuck.is_none());
     }
 
     /// Plans again when the free space has changed. Moves off short disks go before all others.

@@ -212,8 +212,8 @@ fn stranded_on(outlook: &Outlook, id: i32) -> usize {
 
 fn no_capacity(stuck: usize) -> String {
     format!(
-        "no other broker can take {stuck} of the replicas: add a broker, or lower the replication \
-         factor of the topics"
+        "no other broker can take {stuck} of the replicas: free disk space, add a broker, or \
+         lower the replication factor of the topics"
     )
 }
 

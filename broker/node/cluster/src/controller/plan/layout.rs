@@ -11,7 +11,8 @@ use crate::metadata::{BrokerId, MetadataImage, PartitionImage, TopicId, is_inter
 /// What an empty partition counts as, so that a few bytes decide nothing.
 const LEAST_SIZE: u64 = 1 << 20;
 
-const STRANDED: &str = "no other broker can take a replica of it, or has the disk space for it";
+const NO_BROKER: &str = "no other broker can take a replica of it";
+pub(super) const NO_SPACE: &str = "a new replica would leave its broker too little disk space";
 
 pub(super) struct Layout<'a> {
     image: &'a MetadataImage,
@@ -19,6 +20,7 @@ pub(super) struct Layout<'a> {
     /// Of the brokers that may get replicas.
     pub(super) loads: BTreeMap<BrokerId, Load>,
     disks: &'a Disks,
+    abandoned: &'a BTreeSet<BrokerId>,
     /// Bytes that running and planned moves bring to each broker. Bytes that leave are not
     /// subtracted: they may leave later than the others arrive.
     incoming: BTreeMap<BrokerId, u64>,
@@ -32,8 +34,8 @@ pub(super) struct Slot<'a> {
     /// The traffic of its leader.
     pub(super) rate: u64,
     pub(super) replicas: Vec<BrokerId>,
-    /// One of its replicas has to go, and no broker can take it.
-    is_stranded: bool,
+    /// Why one of its replicas stays although it has to go.
+    stranded: Option<&'static str>,
 }
 
 impl Slot<'_> {
@@ -51,6 +53,11 @@ pub(super) struct Load {
 }
 
 impl Load {
+    /// The bytes on the disk.
+    fn stored_size(self) -> u64 {
+        (self.size - self.count * LEAST_SIZE as f64) as u64
+    }
+
     /// Both as one number: 2 at the mean.
     pub(super) fn weight(self, mean: Load) -> f64 {
         self.count / mean.count + self.size / mean.size
@@ -64,7 +71,14 @@ impl<'a> Layout<'a> {
             .filter(|it| !it.lost && !image.is_cordoned(it.id) && !image.is_in_maintenance(it.id));
         let loads = open.map(|it| (it.id, Load::default())).collect();
         let (disks, incoming) = (&survey.disks, BTreeMap::new());
-        let mut layout = Layout { image, slots: Vec::new(), loads, disks, incoming };
+        let mut layout = Layout {
+            image,
+            slots: Vec::new(),
+            loads,
+            disks,
+            abandoned: &survey.abandoned,
+            incoming,
+        };
         for (key, known) in image.partitions() {
             // A soft-deleted topic carries no traffic, so it only moves off brokers that leave.
             let may_stay = || known.target().iter().all(|it| layout.loads.contains_key(it));
@@ -82,7 +96,7 @@ impl<'a> Layout<'a> {
                 size,
                 rate: survey.rates.get(&key).copied().unwrap_or(0),
                 replicas: known.target().to_vec(),
-                is_stranded: false,
+                stranded: None,
             });
         }
         layout
@@ -132,6 +146,26 @@ impl<'a> Layout<'a> {
         self.incoming.get(&to).unwrap_or(&0) + size
     }
 
+    /// Whether a broker has the disk space for a replica, in place of the one on `from`.
+    fn fits(&self, slot: &Slot<'_>, from: Option<BrokerId>, to: BrokerId) -> bool {
+        let incoming_size = self.incoming_with(slot, to);
+        if !self.disks.can_hold(to, incoming_size) {
+            return false;
+        }
+        // No operator has requested this copy, and a full disk would stop more partitions than it
+        // protects. All clients depend on the internal topics, so those may use the headroom.
+        let is_automatic =
+            from.is_some_and(|id| self.abandoned.contains(&id) && !self.image.is_drained(id));
+        if !is_automatic
+            || slot.known.is_hosted_by(to)
+            || is_of_internal_topic(self.image, slot.key)
+        {
+            return true;
+        }
+        let stored_size = self.loads.get(&to).map_or(0, |load| load.stored_size());
+        self.disks.leaves_headroom(to, incoming_size, stored_size + slot.stored_size())
+    }
+
     pub(super) fn is_ample(&self, slot: &Slot<'_>, to: BrokerId) -> bool {
         self.disks.is_ample(to, self.incoming_with(slot, to))
     }
@@ -155,9 +189,10 @@ impl<'a> Layout<'a> {
         from: Option<BrokerId>,
         mean: Load,
     ) -> Option<BrokerId> {
-        let free = self.loads.iter().filter(|(id, _)| {
-            !slot.replicas.contains(id) && self.disks.can_hold(**id, self.incoming_with(slot, **id))
-        });
+        let free = self
+            .loads
+            .iter()
+            .filter(|(id, _)| !slot.replicas.contains(id) && self.fits(slot, from, **id));
         let ranked = free.map(|(id, load)| {
             // Floats that are not negative are ordered as their bits are.
             (
@@ -179,9 +214,16 @@ impl<'a> Layout<'a> {
                 let slot = &self.slots[index];
                 let heir = membership.and_then(|it| it.numbered(from.as_wire())).map(|it| it.id);
                 let heir = heir.filter(|it| !leavers.contains(it) && !slot.replicas.contains(it));
-                match heir.or_else(|| self.substitute(slot, Some(*from), mean)) {
+                let to = match heir {
+                    Some(heir) => self.fits(slot, Some(*from), heir).then_some(heir),
+                    None => self.substitute(slot, Some(*from), mean),
+                };
+                let has_broker =
+                    heir.is_some() || self.loads.keys().any(|id| !slot.replicas.contains(id));
+                match to {
                     Some(to) => self.shift(index, *from, to),
-                    None => self.slots[index].is_stranded = true,
+                    None if has_broker => self.slots[index].stranded = Some(NO_SPACE),
+                    None => self.slots[index].stranded = Some(NO_BROKER),
                 }
             }
         }
@@ -225,20 +267,20 @@ impl<'a> Layout<'a> {
 
     pub(super) fn into_moves(self) -> Vec<Move> {
         let image = self.image;
-        let moves = self.slots.into_iter().filter_map(
-            |Slot { key, known, replicas, is_stranded, .. }| {
+        let moves =
+            self.slots.into_iter().filter_map(|Slot { key, known, replicas, stranded, .. }| {
                 let stuck = match replicas == known.target() {
-                    true if is_stranded => Some(STRANDED.into()),
-                    true => return None,
+                    true => Some(stranded?.into()),
                     false => hindrance(image, known, &replicas),
                 };
                 Some(Move { key, from: known.target().to_vec(), to: replicas, stuck })
-            },
-        );
+            });
         let mut moves: Vec<Move> = moves.collect();
-        moves.sort_by_cached_key(|it| {
-            !image.topic_by_id(TopicId::of(it.key)).is_some_and(|it| is_internal(&it.name))
-        });
+        moves.sort_by_cached_key(|planned| !is_of_internal_topic(image, planned.key));
         moves
     }
+}
+
+fn is_of_internal_topic(image: &MetadataImage, key: PartitionKey) -> bool {
+    image.topic_by_id(TopicId::of(key)).is_some_and(|topic| is_internal(&topic.name))
 }

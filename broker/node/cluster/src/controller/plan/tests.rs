@@ -354,3 +354,43 @@ fn low_disk_keeps_its_pinned_partitions_if_others_free_enough() {
     let moves = free_space(&cluster.image, &cluster.survey, &cluster.survey.disks.short());
     assert!(!moves.is_empty() && moves.iter().all(|planned| planned.key.partition >= 500));
 }
+
+/// Four brokers, of which the first has been down for `broker_replacement_delay`.
+fn with_abandoned_broker() -> Cluster {
+    let mut cluster = Cluster::of(4, 0, 1000);
+    let broker = BrokerId(1);
+    cluster.take(MetadataRecord::BrokerLost { broker, incarnation: IncarnationId([1; 16]) });
+    cluster.survey.abandoned.insert(broker);
+    cluster
+}
+
+#[test]
+fn automatic_replacement_leaves_space_to_grow_and_reports_the_rest() {
+    let mut cluster = with_abandoned_broker().with_free(&[30; 4]);
+    for _ in 0..3 {
+        let mut moves = plan(&cluster.image, &cluster.survey);
+        assert!(moves.iter().any(Move::lacks_space));
+        moves.retain(|planned| !planned.lacks_space());
+        cluster.carry_out(moves);
+    }
+    let percents = cluster.free_percents();
+    assert!(percents[1..].iter().all(|free| (20..=22).contains(free)), "{percents:?}");
+    cluster.take(flag(ConfigScope::Broker(BrokerId(1)), DRAINED, true));
+    assert!(plan(&cluster.image, &cluster.survey).iter().any(|planned| planned.stuck.is_none()));
+}
+
+#[test]
+fn automatic_replacement_is_complete_on_a_large_file_system_that_others_have_filled() {
+    let mut cluster = with_abandoned_broker();
+    cluster.survey.disks = Disks::of(1 << 50, &[1; 4]);
+    cluster.carry_out(plan(&cluster.image, &cluster.survey));
+    assert_eq!(cluster.shares(1), [0.0; 3]);
+}
+
+#[test]
+fn lack_of_brokers_is_not_reported_as_a_lack_of_space() {
+    let mut cluster = Cluster::of(3, 0, 1).with_free(&[1; 3]);
+    cluster.survey.abandoned.insert(BrokerId(1));
+    let moves = plan(&cluster.image, &cluster.survey);
+    assert!(moves[0].stuck.is_some() && !moves[0].lacks_space());
+}

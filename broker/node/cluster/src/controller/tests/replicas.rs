@@ -358,3 +358,18 @@ fn partitions_added_during_a_reassignment_get_its_replication_factor() {
         assert_eq!(net.cluster.image.topic("t").unwrap().partitions[1].replicas.len(), 2);
     }
 }
+
+#[test]
+fn replaced_disk_gets_no_replica_that_is_too_large_for_it() {
+    let mut net = founders(3).with_partition(&[1, 2, 3]);
+    toggle(&mut net, 2);
+    ask(&mut net, Operation::Replace(2)).unwrap();
+    let key = net.cluster.image.topic_id("t").unwrap().partition(0);
+    let disk = disks::Disk { free_size: 1000, total_size: 1000, is_full: false };
+    let mut survey = Survey::default();
+    survey.disks.0.insert(BrokerId(2).successor().unwrap(), disk);
+    for (size, lacks_space) in [(900, false), (1100, true)] {
+        survey.sizes.insert(key, size);
+        assert_eq!(plan(&net.cluster.image, &survey)[0].lacks_space(), lacks_space);
+    }
+}
