@@ -141,3 +141,29 @@ async fn a_follower_that_lags_is_not_in_sync_whoever_is_asked() {
     }
     probes.judge(&cluster).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn preferred_replica_is_not_elected_until_it_is_in_sync() {
+    let mut cluster = TestCluster::start(3).await;
+    let admin = cluster.admin().await;
+    let controller = cluster.wait_all_there(admin.cluster()).await;
+    let others: Vec<u32> = cluster.nodes().filter(|node| *node != controller).collect();
+    let leader = others[0];
+    let follower = others[1];
+    cluster.create_on("t", &[leader, controller, follower]).await;
+    cluster.links().set_both(leader, follower, Link::Silent);
+    assert!(cluster.write("t", "missed"));
+    cluster.until("the follower has left the ISR", |cluster| {
+        let described = cluster.ask("topic describe t");
+        described[0]["partitions"][0]["in_sync"].as_array().is_some_and(|isr| isr.len() == 2)
+    });
+    cluster.run(&format!("topic reassign t --to {follower},{leader},{controller}"));
+    let elect = async || admin.elect_leaders(None).await.expect("a response").into_values();
+    let codes: Vec<_> = elect().await.map(|result| result.err()?.code()).collect();
+    assert_eq!(codes, [Some(synod_wire::ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE)]);
+
+    cluster.links().set_both(leader, follower, Link::Open);
+    cluster.wait_whole(admin.cluster(), "t").await;
+    assert!(elect().await.all(|result| result.is_ok()));
+}

@@ -294,7 +294,7 @@ mod tests {
             Ask::AllocateProducerIds(broker, 5),
             Ask::DeleteTopics(vec![TopicRef::Id(topic), TopicRef::Name("t".into())]),
             Ask::Resign(Resign { broker, partitions: vec![(topic, 1, 6, reason)] }),
-            Ask::ElectLeaders(ElectLeaders { preferred: true, partitions: None }),
+            Ask::ElectLeaders(ElectLeaders { preferred: true, partitions: None, in_sync: None }),
         ];
         for ask in asks {
             let text = serde_json::to_string(&ask).unwrap();

@@ -109,7 +109,7 @@ pub fn elect_leaders(
         if !seen.insert((topic.clone(), partition)) {
             continue;
         }
-        let outcome = elect(image, &mut leadership, request.preferred, &topic, partition);
+        let outcome = elect(image, &mut leadership, request, &topic, partition);
         let outcome = outcome.map(|record| records.push(record));
         // Whoever asks for all wants to hear of those that were moved, or should have been.
         let needless = |error: &AdminError| error.kind == Kind::ElectionNotNeeded;
@@ -132,7 +132,7 @@ fn every_partition(image: &MetadataImage) -> Vec<(String, i32)> {
 fn elect(
     image: &MetadataImage,
     leadership: &mut Leadership<'_>,
-    preferred: bool,
+    request: &ElectLeaders,
     topic: &str,
     partition: i32,
 ) -> Result<MetadataRecord, AdminError> {
@@ -141,9 +141,16 @@ fn elect(
     let index = u32::try_from(partition).map_err(|_| unknown())?;
     let known = topic.partition(index).ok_or_else(unknown)?;
     let leads = leadership.can_lead(known.leader, &known.replicas);
-    let (chosen, missing) = if preferred {
+    let (chosen, missing) = if request.preferred {
         let first = known.replicas[0];
-        let able = leadership.can_lead(first, &known.replicas);
+        // A lagging replica would serve nothing until it has copied the rest of the log.
+        let is_in_sync = match &request.in_sync {
+            Some(in_sync) => in_sync.contains(&(topic.id, index, first)),
+            None => !leadership.is_slow(first),
+        };
+        let may_take_over = is_in_sync && leadership.fitness(first) == Fitness::Fit;
+        let able =
+            leadership.can_lead(first, &known.replicas) && (first == known.leader || may_take_over);
         let message = "The preferred leader was not available.";
         (Some(first).filter(|_| able), (Kind::PreferredLeaderNotAvailable, message))
     } else {

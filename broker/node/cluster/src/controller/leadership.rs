@@ -84,11 +84,15 @@ impl<'a> Leadership<'a> {
             .iter()
             .filter(fit)
             .min_by_key(|it| {
-                let status = self.connectivity.status(**it);
-                let is_slow = status.is_some_and(|it| it.is_stalled || it.is_catching_up);
-                (self.fitness(**it), is_slow, self.returned_at(**it), self.load(**it))
+                (self.fitness(**it), self.is_slow(**it), self.returned_at(**it), self.load(**it))
             })
             .copied()
+    }
+
+    /// Whether a broker reports a stalled disk, or replicas that are still catching up.
+    pub(super) fn is_slow(&self, broker: BrokerId) -> bool {
+        let status = self.connectivity.status(broker);
+        status.is_some_and(|status| status.is_stalled || status.is_catching_up)
     }
 
     pub(super) fn fitness(&self, broker: BrokerId) -> Fitness {

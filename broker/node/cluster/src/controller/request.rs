@@ -1,5 +1,6 @@
 //! Controller request and response types, independent of the wire protocol.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -305,6 +306,10 @@ pub struct ElectLeaders {
     pub preferred: bool,
     /// Topic names and indexes, unchecked; `None`: all partitions.
     pub partitions: Option<Vec<(String, i32)>>,
+    /// The preferred replicas that are in the ISR and do not lead, by topic, partition and broker.
+    /// Older brokers do not send it, and older controllers ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub in_sync: Option<BTreeSet<(TopicId, u32, BrokerId)>>,
 }
 
 /// What became of one partition's election.

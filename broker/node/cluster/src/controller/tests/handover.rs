@@ -8,6 +8,8 @@ use crate::controller::{
 };
 use crate::failure_detection::link_history::CALM_TICKS;
 use crate::metadata::AdminErrorKind as Kind;
+use crate::metadata::cordon::{MAINTENANCE, flag};
+use crate::metadata::record::ConfigScope;
 
 fn incarnation() -> IncarnationId {
     IncarnationId([1; 16])
@@ -134,7 +136,7 @@ fn partition_without_another_eligible_leader_is_not_handed_over() {
 fn elect(net: &mut Net, preferred: bool, names: Option<&[(&str, i32)]>) -> Vec<Option<Kind>> {
     let partitions =
         names.map(|names| names.iter().map(|(name, index)| ((*name).into(), *index)).collect());
-    let request = ElectLeaders { preferred, partitions };
+    let request = ElectLeaders { preferred, partitions, in_sync: None };
     let (records, outcomes) = elect_leaders(&net.cluster.image, &request, &net.connectivity);
     net.cluster.take(records);
     outcomes.into_iter().map(|it| it.outcome.err().map(|error| error.kind)).collect()
@@ -178,4 +180,24 @@ fn unclean_election_still_requires_a_majority() {
     let outcomes = elect(&mut net, false, Some(&[("t", 0)]));
     assert_eq!(outcomes, [Some(Kind::EligibleLeadersNotAvailable)]);
     assert_eq!((net.leader(), net.round()), (3, 2));
+}
+
+#[test]
+fn preferred_replica_is_elected_only_if_it_is_in_sync() {
+    let net = moved();
+    let topic = net.cluster.image.topic_id("t").unwrap();
+    for (broker, error) in [(1, Some(Kind::PreferredLeaderNotAvailable)), (2, None)] {
+        let in_sync = Some([(topic, 0, BrokerId(broker))].into());
+        let request = ElectLeaders { preferred: true, partitions: None, in_sync };
+        let (records, outcomes) = elect_leaders(&net.cluster.image, &request, &net.connectivity);
+        assert_eq!(outcomes[0].outcome.as_ref().err().map(|error| error.kind), error);
+        assert_eq!(records.is_empty(), error.is_some());
+    }
+}
+
+#[test]
+fn preferred_replica_in_maintenance_is_not_elected() {
+    let mut net = moved();
+    net.cluster.take(vec![flag(ConfigScope::Broker(BrokerId(2)), MAINTENANCE, true)]);
+    assert_eq!(elect(&mut net, true, None), [Some(Kind::PreferredLeaderNotAvailable)]);
 }
