@@ -8,7 +8,7 @@ use crate::controller::placement::Placement;
 use crate::controller::request::{CreatePartitions, Outcomes};
 use crate::metadata::error::{AdminError, AdminErrorKind as Kind};
 use crate::metadata::internal_topics::is_internal;
-use crate::metadata::{BrokerId, MetadataImage, MetadataRecord, TopicImage};
+use crate::metadata::{BrokerId, MetadataImage, MetadataRecord, PartitionImage, TopicImage};
 
 /// Makes the records that add partitions.
 #[must_use]
@@ -52,9 +52,9 @@ pub(super) fn add_partitions(
                     check_partition_limits(draft.image(), context, added, remaining)?;
                     // A topic grows with as many replicas as its first partition will have.
                     let replicas = topic.partition(0).map_or(1, |first| first.target().len());
-                    let leaders: Vec<_> =
-                        topic.partitions.iter().map(|it| it.replicas[0]).collect();
-                    place(&mut placement, topic_id, &leaders, added, replicas)?
+                    let existing: Vec<_> =
+                        topic.partitions.iter().map(PartitionImage::target).collect();
+                    place(&mut placement, topic_id, &existing, added, replicas)?
                 }
             };
             check_partition_limits(draft.image(), context, added, remaining)?;

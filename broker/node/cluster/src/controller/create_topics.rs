@@ -203,15 +203,15 @@ pub(super) fn check_partition_limits(
     Ok(())
 }
 
-/// Lets the controller choose replica sets for partitions besides those led by `leaders`.
+/// Lets the controller choose replica sets for partitions besides the `existing` ones.
 pub(super) fn place(
     placement: &mut Placement,
     topic: TopicId,
-    leaders: &[BrokerId],
+    existing: &[&[BrokerId]],
     added: usize,
     replicas: usize,
 ) -> Result<Vec<Vec<BrokerId>>, AdminError> {
-    placement.place(topic, leaders, added, replicas).ok_or_else(|| {
+    placement.place(topic, existing, added, replicas).ok_or_else(|| {
         let message = format!(
             "Unable to replicate the partition {replicas} time(s): only {} broker(s) are \
              registered, and a majority of the replicas must be on registered brokers.",

@@ -7,12 +7,13 @@
 //! the placement changes by little more than the new broker's share.
 //!
 //! The first replica is the preferred leader. Leader counts have their own bound of the same kind.
-//! Within a topic, leaders are spread as evenly as its brokers allow, so that a single busy topic
-//! uses the whole cluster.
+//! Within a topic, leaders and replicas are spread as evenly as its brokers and racks allow, so
+//! that a single busy topic uses the whole cluster. That comes before the bounds.
 //!
 //! A broker that is short of disk space gets replicas only where the replication factor or the
 //! racks need it.
 
+mod followers;
 mod spread;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -103,15 +104,15 @@ impl Placement {
         self.candidates.len()
     }
 
-    /// Chooses the ordered replica sets of partitions that a topic gets besides those led by
-    /// `leaders`.
+    /// Chooses the ordered replica sets of partitions that a topic gets besides its `existing`
+    /// ones.
     ///
     /// Returns `None` when there are fewer than `replica_count` brokers, when too few of them are
     /// there, or none are wanted.
     pub fn place(
         &mut self,
         topic: TopicId,
-        leaders: &[BrokerId],
+        existing: &[&[BrokerId]],
         added: usize,
         replica_count: usize,
     ) -> Option<Vec<Vec<BrokerId>>> {
@@ -124,17 +125,19 @@ impl Placement {
                 avoided.insert(0, *broker);
             }
         }
-        let mut spread = Spread::new(there.into_iter(), leaders, added);
+        let leaders: Vec<BrokerId> = existing.iter().map(|set| set[0]).collect();
+        let mut spread = Spread::new(there.iter().copied(), &leaders, added);
         let indices = leaders.len()..leaders.len() + added;
-        indices
-            .map(|index| {
-                let point = point_of(topic, u32::try_from(index).ok()?);
-                let replicas = self.place_one(point, &spread, &avoided, replica_count)?;
-                spread.count(replicas[0]);
-                self.count(&replicas);
-                Some(replicas)
-            })
-            .collect()
+        let sets = indices.map(|index| {
+            let point = point_of(topic, u32::try_from(index).ok()?);
+            let replicas = self.place_one(point, &spread, &avoided, replica_count)?;
+            spread.count(replicas[0]);
+            self.count(&replicas);
+            Some(replicas)
+        });
+        let mut sets: Vec<_> = sets.collect::<Option<_>>()?;
+        self.even_out(&there, existing, &mut sets);
+        Some(sets)
     }
 
     fn place_one(

@@ -59,12 +59,13 @@ fn leaders_of_one_topic_are_spread_evenly() {
         for number in 0..60 {
             let (first, more) = (number as usize % 5, 1 + number as usize % 9);
             let replicas = 1 + number as usize % count.min(3) as usize;
-            let mut place = |leaders: &[BrokerId], added| {
-                placement.place(topic(number), leaders, added, replicas).unwrap()
+            let mut place = |existing: &[&[BrokerId]], added| {
+                placement.place(topic(number), existing, added, replicas).unwrap()
             };
             let mut sets = place(&[], first);
-            let present: Vec<BrokerId> = sets.iter().map(|set| set[0]).collect();
-            sets.extend(place(&present, more));
+            let present: Vec<&[BrokerId]> = sets.iter().map(Vec::as_slice).collect();
+            let added = place(&present, more);
+            sets.extend(added);
             let led = leaders(count, &sets);
             let (most, least) = (led.iter().max().unwrap(), led.iter().min().unwrap());
             assert!(most - least <= 1, "{} partitions: {led:?}", first + more);
@@ -192,5 +193,30 @@ fn low_disk_gets_only_the_replicas_that_no_other_broker_can_take() {
 fn disks_that_are_about_equally_full_do_not_change_placement() {
     for percents in [[0; 4], [3; 4], [14, 16, 16, 16]] {
         assert_eq!(first_broker_gets(&percents, ""), first_broker_gets(&[90; 4], ""));
+    }
+}
+
+/// The difference between the most and the fewest replicas that a broker has in these sets.
+fn replica_gap(brokers: u32, sets: &[Vec<BrokerId>]) -> usize {
+    let held = |broker| sets.iter().filter(|set| set.contains(&BrokerId(broker))).count();
+    let counts = (1..=brokers).map(held);
+    counts.clone().max().unwrap() - counts.min().unwrap()
+}
+
+#[test]
+fn replicas_of_each_topic_are_spread_evenly_also_after_it_has_grown() {
+    for (count, racks) in [(3, 0), (4, 0), (5, 0), (6, 0), (11, 0), (6, 3), (9, 3)] {
+        let rack = |id: u32| id.checked_rem(racks).map(|rack| rack.to_string());
+        let mut placement = Placement::new((1..=count).map(|id| candidate(id, rack(id))));
+        for number in 0..150 {
+            let partitions = 1 + number as usize % 25;
+            let replicas = 1 + number as usize % 3;
+            let mut sets = placement.place(topic(number), &[], partitions, replicas).unwrap();
+            assert!(replica_gap(count, &sets) <= 1, "{count} brokers: {sets:?}");
+            let existing: Vec<_> = sets.iter().map(Vec::as_slice).collect();
+            let added = placement.place(topic(number), &existing, 13, replicas).unwrap();
+            sets.extend(added);
+            assert!(replica_gap(count, &sets) <= 1, "{count} brokers, grown: {sets:?}");
+        }
     }
 }
