@@ -14,7 +14,6 @@ use synod_log::key::PartitionKey;
 
 use super::topic_scan::TopicScan;
 use crate::limits::{ISR_REPORT_MAX_AGE, LAGGING_TOLD, isr_report_factor};
-use synod_node::controller::FIRST_ROUND;
 use synod_node::messages::{IsrReport, LaggingReplica};
 use synod_node::metadata::{BrokerId, MetadataImage, PartitionImage, TopicId};
 
@@ -158,11 +157,15 @@ impl IsrReports {
                 return false;
             };
             // Replicas that began together, with nothing, have nothing to catch up with.
-            let is_new = partition.round == FIRST_ROUND && known.since < partition.since;
-            let since = if is_new { known.since } else { known.since.max(partition.since) };
+            let is_new = || {
+                let topic = image.topic_by_id(TopicId::of(key));
+                topic.is_some_and(|topic| partition.round == image.first_round(&topic.name))
+            };
+            let since = known.since.max(partition.since);
             *replica == partition.leader
                 || vouches(*replica, known.since, *replica)
-                    && vouches(partition.leader, since, *replica)
+                    && (vouches(partition.leader, since, *replica)
+                        || vouches(partition.leader, known.since, *replica) && is_new())
         };
         // One of two that is on its way back could not stand in for the other yet.
         partition
@@ -214,6 +217,7 @@ impl OutOfSync {
 mod tests {
     use super::*;
     use synod_log::random::Random;
+    use synod_node::controller::FIRST_ROUND;
     use synod_node::metadata::IncarnationId;
     use synod_node::metadata::record::MetadataRecord as Record;
 

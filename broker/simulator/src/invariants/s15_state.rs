@@ -64,10 +64,12 @@ impl ExpectedState {
                         record,
                         MetadataRecord::MembershipChanged { .. }
                             | MetadataRecord::TopicSoftDeleted { .. }
+                            | MetadataRecord::RoundsRetired { .. }
                             | MetadataRecord::ReplicasChanged { absent: Some(_), .. }
                     ),
                     &record,
                 )?;
+                self.count_inherited_rounds(&record);
                 let before = self.hosts_of(&record);
                 StateMachine::apply(&mut self.newest, offset, &record).map_err(failed)?;
                 self.chosen.apply(&record, &self.newest);
@@ -100,6 +102,25 @@ impl ExpectedState {
             self.images.insert(self.newest.end(), self.newest.clone());
         }
         Ok(if news { self.assignments() } else { Vec::new() })
+    }
+
+    /// Counts the rounds that a record skips because a deleted topic of the same name used them.
+    fn count_inherited_rounds(&mut self, record: &MetadataRecord) {
+        let (MetadataRecord::PartitionCreated { topic, .. }
+        | MetadataRecord::TopicUndeleted { topic }) = record
+        else {
+            return;
+        };
+        let Some(known) = self.newest.stored_topic(*topic) else { return };
+        let first_round = self.newest.first_round(&known.name);
+        if let MetadataRecord::PartitionCreated { partition, .. } = record {
+            self.steps.insert(topic.partition(*partition), first_round - 1);
+            return;
+        }
+        for (index, partition) in (0..).zip(&known.partitions) {
+            let skipped = first_round.saturating_sub(partition.round);
+            *self.steps.entry(topic.partition(index)).or_default() += skipped;
+        }
     }
 
     /// Who has the data of the partition whose replicas a record changes.

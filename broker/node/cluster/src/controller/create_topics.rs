@@ -6,7 +6,7 @@ use super::archive::check_tiering;
 use super::deletion_protection::check_protection;
 use super::draft::Draft;
 use super::schedules::check_schedule;
-use super::{ControllerContext, FIRST_ROUND, PARTITIONS_PER_REQUEST};
+use super::{ControllerContext, PARTITIONS_PER_REQUEST};
 use crate::controller::placement::Placement;
 use crate::controller::request::{CreateTopics, CreatedTopic, NewTopic, Outcomes};
 use crate::kafka_config::config_key::nearest;
@@ -69,7 +69,8 @@ fn topic_records(
         sets
     };
     let partition_count = replica_sets.len();
-    records.extend(partition_records(image, placement, topic.id, 0, replica_sets));
+    let round = image.first_round(&topic.name);
+    records.extend(partition_records(image, placement, topic.id, 0, round, replica_sets));
     records.extend(image.pinning(topic.id, 0, topic.assignments.len()));
     Ok((records, partition_count))
 }
@@ -228,13 +229,13 @@ pub(super) fn partition_records(
     placement: &Placement,
     topic: TopicId,
     first: usize,
+    round: u32,
     replica_sets: Vec<Vec<BrokerId>>,
 ) -> impl Iterator<Item = MetadataRecord> {
     (first..).zip(replica_sets).filter_map(move |(index, replicas)| {
         let partition = u32::try_from(index).ok()?;
         let live = replicas.iter().filter(|broker| image.is_live(**broker));
         let leader = *live.min_by_key(|it| placement.is_full(**it)).or(replicas.first())?;
-        let round = FIRST_ROUND;
         Some(MetadataRecord::PartitionCreated { topic, partition, replicas, leader, round })
     })
 }

@@ -69,7 +69,8 @@ use crate::metadata::membership::Membership;
 use crate::metadata::record::LEVEL;
 use crate::state_log::Now;
 
-/// Round of a partition's first leader assignment; 0 means "none yet" to the core.
+/// Round of a partition's first leader assignment, unless a deleted topic had the same name.
+/// 0 means "none yet" to the core.
 pub const FIRST_ROUND: u32 = 1;
 
 /// Partitions that one request may create, as in Kafka.

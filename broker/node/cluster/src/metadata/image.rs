@@ -11,6 +11,7 @@ mod group_configs;
 mod loads;
 mod mirrors;
 mod pins;
+mod retired;
 mod salvage;
 mod state_machine;
 
@@ -26,6 +27,7 @@ pub(super) use self::deleted::DELETED_SUFFIX;
 use self::group_configs::GroupConfigs;
 pub use self::loads::Load;
 use self::loads::Loads;
+pub use self::retired::RetiredRounds;
 pub use self::salvage::Salvage;
 use super::archive::{Archived, Catalog};
 pub use super::broker_image::BrokerImage;
@@ -65,6 +67,7 @@ pub struct MetadataImage {
     producer_id_end: u64,
     loads: Loads,
     deleted: Arc<VecDeque<TopicId>>,
+    retired: RetiredRounds,
     /// The replay began with a snapshot that is not through: topics may be missing.
     is_partial: bool,
 }
@@ -390,13 +393,11 @@ impl MetadataImage {
                 self.set_deleted(*topic, Some(*time_ms))?;
             }
             MetadataRecord::TopicUndeleted { topic } => self.set_deleted(*topic, None)?,
+            MetadataRecord::RoundsRetired { name, round } => self.retire(name, *round),
             MetadataRecord::ConfigSet { resource, name, value } => {
                 self.configs_mut(*resource)?.insert(name.clone(), value.clone());
             }
-            MetadataRecord::ConfigRemoved { resource, name } => {
-                self.configs_mut(*resource)?.remove(name);
-                self.drop_empty_configs(*resource);
-            }
+            MetadataRecord::ConfigRemoved { resource, name } => self.unset(*resource, name)?,
             MetadataRecord::ProducerIdsAllocated { end, count, .. } => {
                 let next = self.producer_id_end.checked_add(u64::from(*count));
                 ensure(next == Some(*end), "producer ids must be allocated in order")?;
@@ -444,6 +445,7 @@ impl MetadataImage {
             default_configs: ConfigMap::clone(&self.default_configs),
             producer_id_end: self.producer_id_end,
             deleted: self.deleted.iter().copied().collect(),
+            retired: self.retired.clone(),
             version: self.version,
             membership: self.membership.clone(),
             mirrors: self.mirrors.to_vec(),
@@ -465,6 +467,7 @@ impl MetadataImage {
             default_configs: Arc::new(cluster.default_configs.clone()),
             producer_id_end: cluster.producer_id_end,
             deleted: Arc::new(cluster.deleted.iter().copied().collect()),
+            retired: cluster.retired.clone(),
             version: cluster.version,
             membership: cluster.membership.clone(),
             mirrors: Arc::new(cluster.mirrors.clone()),
@@ -540,12 +543,14 @@ impl MetadataImage {
         })
     }
 
-    fn drop_empty_configs(&mut self, scope: ConfigScope) {
+    fn unset(&mut self, scope: ConfigScope, name: &str) -> Applied {
+        self.configs_mut(scope)?.remove(name);
         if let ConfigScope::Broker(id) = scope
             && self.broker_configs.get(&id).is_some_and(BTreeMap::is_empty)
         {
             Arc::make_mut(&mut self.broker_configs).remove(&id);
         }
+        Ok(())
     }
 }
 

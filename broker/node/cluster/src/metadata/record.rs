@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::archive::{ArchiveChange, Catalog};
 use super::ids::{BrokerId, IncarnationId, TopicId};
-use super::image::{BrokerImage, ConfigMap, TopicImage};
+use super::image::{BrokerImage, ConfigMap, RetiredRounds, TopicImage};
 use super::membership::Membership;
 use super::mirror::{Mirror, MirrorChange};
 use super::replica_change::ReplicaChange;
@@ -237,6 +237,8 @@ pub enum MetadataRecord {
     LeadersPinned { topic: TopicId, partitions: Range<u32> },
     /// Balancing may move all partitions of the topic again.
     LeadersUnpinned { topic: TopicId },
+    /// The topic of this name is being deleted. The next one of the name begins above `round`.
+    RoundsRetired { name: String, round: u32 },
 }
 
 impl From<Membership> for MetadataRecord {
@@ -313,6 +315,9 @@ pub const TRAFFIC_LEVEL: u16 = 8;
 /// The level from which a partition stays pinned when its leader or its replicas change.
 pub const PIN_LEVEL: u16 = 9;
 
+/// The level from which a topic continues the leader epochs of a deleted one with its name.
+pub const RETIRED_ROUND_LEVEL: u16 = 9;
+
 /// The cluster without its topics, as a snapshot has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSnapshot {
@@ -333,6 +338,9 @@ pub struct ClusterSnapshot {
     /// The topics that were deleted last: brokers that were away may still have their data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deleted: Vec<TopicId>,
+    /// The last rounds of deleted topics.
+    #[serde(default, skip_serializing_if = "RetiredRounds::is_empty")]
+    pub retired: RetiredRounds,
     /// The level that a record has put in force.
     #[serde(default, skip_serializing_if = "is_first_level")]
     pub version: u16,
@@ -409,7 +417,7 @@ pub enum MetadataDecodeError {
 }
 
 /// Names of all kinds, to tell a newer kind from a corrupt record.
-const KINDS: [&str; 28] = [
+const KINDS: [&str; 31] = [
     "cluster_formed",
     "controller_elected",
     "broker_registered",
@@ -438,6 +446,9 @@ const KINDS: [&str; 28] = [
     "topic_soft_deleted",
     "topic_undeleted",
     "archive_changed",
+    "leaders_pinned",
+    "leaders_unpinned",
+    "rounds_retired",
 ];
 
 impl MetadataRecord {

@@ -183,12 +183,7 @@ fn add_topic(image: &MetadataImage, topic: &RestoredTopic, context: &ControllerC
         name,
         value,
     }));
-    for mut record in partition_records(image, &placement, id, 0, replica_sets) {
-        if let MetadataRecord::PartitionCreated { round, .. } = &mut record {
-            *round = topic.round;
-        }
-        records.push(record);
-    }
+    records.extend(partition_records(image, &placement, id, 0, topic.round, replica_sets));
     records.push(MetadataRecord::TopicSoftDeleted { topic: id, time_ms: TopicImage::RESTORING });
     Ok(records)
 }

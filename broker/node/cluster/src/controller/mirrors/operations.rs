@@ -145,7 +145,8 @@ fn delete(image: &MetadataImage, mirror: &Mirror, with_topics: bool) -> Records 
         )));
     }
     let deleted = topics.iter().map(|(topic, _)| MetadataRecord::TopicDeleted { topic: topic.id });
-    Ok(deleted.chain([MirrorChange::MirrorDeleted(mirror.id).into()]).collect())
+    let retired = topics.iter().filter_map(|(topic, _)| image.retirement(topic));
+    Ok(retired.chain(deleted).chain([MirrorChange::MirrorDeleted(mirror.id).into()]).collect())
 }
 
 /// The record that keeps a promoted topic from being copied again when it is deleted.

@@ -5,7 +5,7 @@ use synod_wire::mirror::MirrorState;
 
 use super::*;
 use crate::controller::disks::Disks;
-use crate::controller::request::TopicRef;
+use crate::controller::request::{CreatePartitions, MorePartitions, TopicRef};
 use crate::controller::undelete::{Purger, purge, undelete};
 use crate::metadata::image::Salvage;
 use crate::metadata::mirror::{MirrorChange, MirroredTopic, SourceWatch};
@@ -112,8 +112,8 @@ fn unsafe_recover_reports_the_loss_of_a_deleted_topic() {
 
 #[test]
 fn a_snapshot_replays_wherever_a_replacement_interrupts_it() {
-    for position in 1..4 {
-        let mut cluster = Cluster::at_version(8, &["t"]);
+    for (version, position) in [(8, 1), (8, 2), (8, 3), (9, 1), (9, 2), (9, 3)] {
+        let mut cluster = Cluster::at_version(version, &["t"]);
         let old = cluster.delete_named("t");
         let mut cluster = cluster.with_topic("t", 2);
         let (start, new) = (cluster.records.len(), cluster.image.topic_id("t"));
@@ -145,4 +145,47 @@ fn log_repair_restores_a_topic_whose_undelete_record_may_be_lost() {
         let image = salvage.finish(BrokerId(1), &found.into(), |_| "lost".into()).unwrap();
         assert_eq!(image.stored_topic(id).unwrap().is_deleted(), is_deleted);
     }
+}
+
+impl Cluster {
+    fn renew_leadership(&mut self, count: usize) {
+        self.take(vec![MetadataRecord::LeadershipRenewed { broker: BrokerId(1) }; count]);
+    }
+
+    fn rounds_of(&self, name: &str) -> Vec<u32> {
+        self.image.topic(name).unwrap().partitions.iter().map(|known| known.round).collect()
+    }
+}
+
+#[test]
+fn topic_that_is_created_again_continues_the_leader_epochs_from_version_9() {
+    for (version, is_purged, round) in [(9, false, 6), (9, true, 6), (8, false, FIRST_ROUND)] {
+        let mut cluster = Cluster::at_version(version, &["t"]);
+        cluster.renew_leadership(4);
+        let old = cluster.delete_named("t");
+        if is_purged {
+            cluster.take(purge(&cluster.image, old).unwrap());
+        }
+        let mut cluster = cluster.with_topic("t", 1).with_topic("other", 1);
+        let topics = vec![MorePartitions { name: "t".into(), count: 2, assignments: None }];
+        let request = CreatePartitions { topics, validate_only: false };
+        cluster.take(create_partitions(&cluster.image, &request, &cluster.context).0);
+        assert_eq!(cluster.rounds_of("t"), [round; 2]);
+        assert_eq!(cluster.rounds_of("other"), [FIRST_ROUND]);
+    }
+}
+
+#[test]
+fn restored_topic_continues_above_the_leader_epochs_of_the_one_that_it_replaces() {
+    let mut cluster = Cluster::at_version(9, &["t"]);
+    let old = cluster.delete_named("t");
+    let mut cluster = cluster.with_topic("t", 1);
+    let topic = cluster.image.topic_id("t").unwrap();
+    let leader = BrokerId(1);
+    let replicas = vec![leader];
+    let assigned =
+        MetadataRecord::LeaderAssigned { topic, partition: 0, leader, round: 20, replicas };
+    cluster.take(vec![assigned]);
+    cluster.take(undelete(&cluster.image, old, Some(topic), &cluster.context).unwrap());
+    assert!(cluster.rounds_of("t")[0] > 20);
 }

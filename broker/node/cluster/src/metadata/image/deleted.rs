@@ -78,8 +78,11 @@ impl MetadataImage {
         let mut topic = TopicImage { deleted_ms, ..TopicImage::clone(known) };
         ensure(known.is_deleted() != topic.is_deleted(), "the topic is already in that state")?;
         self.check_name_is_free(&topic)?;
+        // Another topic may have had the name meanwhile.
+        let least_round = if topic.is_deleted() { 0 } else { self.first_round(&topic.name) };
         for partition in &mut topic.partitions {
-            (partition.round, partition.since) = (MAX_ROUND.min(partition.round + 1), self.end);
+            partition.round = MAX_ROUND.min(partition.round.max(least_round) + 1);
+            partition.since = self.end;
         }
         self.remove_topic(id);
         self.insert_topic(topic)

@@ -57,6 +57,7 @@ fn cluster_snapshot(endpoints: &[Endpoint], config: (String, String)) -> Cluster
         default_configs: [config].into(),
         producer_id_end: 1000,
         deleted: vec![topic],
+        retired: RetiredRounds::default(),
     }
 }
 
@@ -130,6 +131,9 @@ fn every_kind() -> Vec<MetadataRecord> {
         MetadataRecord::TopicSoftDeleted { topic, time_ms: 9 },
         MetadataRecord::TopicUndeleted { topic },
         ArchiveChange::PartitionSet(topic, 0, Arc::default()).into(),
+        MetadataRecord::LeadersPinned { topic, partitions: 0..2 },
+        MetadataRecord::LeadersUnpinned { topic },
+        MetadataRecord::RoundsRetired { name: "t".into(), round: 2 },
     ]
 }
 
