@@ -86,6 +86,11 @@ pub(crate) struct Told {
     pub(crate) log_start_offset: i64,
 }
 
+impl Told {
+    /// Differs from the offsets of every readable partition, so the next response reports those.
+    pub(crate) const NOTHING: Told = Told { high_watermark: -1, log_start_offset: -1 };
+}
+
 /// One fetch request's view of its session: the partitions to read and the kind of response.
 #[derive(Debug)]
 pub(crate) struct Turn {
@@ -166,9 +171,7 @@ impl Sessions {
     ) -> Result<Turn, SessionError> {
         let Claim { id: session_id, epoch: session_epoch, uses_topic_ids } = claim;
         if session_epoch == FINAL_EPOCH || session_epoch == INITIAL_EPOCH {
-            if session_id != 0 {
-                lock(&self.by_id).remove(&session_id);
-            }
+            self.close(session_id);
             let opened = if session_epoch == INITIAL_EPOCH {
                 self.open(&wanted, uses_topic_ids, now)
             } else {
@@ -196,6 +199,12 @@ impl Sessions {
             session.entries.iter().map(|it| (it.wanted.clone(), it.checked.clone())).collect()
         };
         Ok(Turn { session: Some(session), session_id, incremental: true, wanted, checked })
+    }
+
+    pub(crate) fn close(&self, session_id: i32) {
+        if session_id != 0 {
+            lock(&self.by_id).remove(&session_id);
+        }
     }
 
     fn open(

@@ -47,11 +47,14 @@ fn a_producer_is_answered_at_once_and_then_not_heard() {
 fn a_consumer_gets_one_batch_however_large_and_then_none() {
     let (broker, mut connection) = start("--for-user ANONYMOUS consumer_byte_rate=100");
     assert_eq!([20_000; 2].map(|size| produce(&mut connection, size)), [0; 2]);
-    for batches in [1, 0] {
-        let answer = Connection::open(broker.kafka()).call(12, &fetch_request("t", 0, 0, 60_000));
-        let size = answer.responses[0].partitions[0].records.as_ref().map_or(0, |it| it.len());
-        assert_eq!((size / 20_000, answer.throttle_time_ms > 100_000), (batches, true));
-    }
+    let fetch = || Connection::open(broker.kafka()).call(12, &fetch_request("t", 0, 0, 60_000));
+    let first = fetch();
+    let size = first.responses[0].partitions[0].records.as_ref().map_or(0, |it| it.len());
+    assert_eq!(size / 20_000, 1);
+    assert!(first.throttle_time_ms > 100_000);
+    let second = fetch();
+    assert!(second.responses.is_empty(), "an empty partition would look like a compacted gap");
+    assert!(second.throttle_time_ms > 100_000);
 }
 
 #[test]

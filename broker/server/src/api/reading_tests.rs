@@ -47,6 +47,10 @@ async fn with_partition(test: impl AsyncFnOnce(&Context, &mut Harness)) {
 }
 
 async fn fetch(context: &Context, version: i16, wanted: &[(&str, i64)]) -> (FetchResponse, bool) {
+    send_fetch(context, version, fetch_request(wanted)).await
+}
+
+fn fetch_request(wanted: &[(&str, i64)]) -> FetchRequest {
     let topic = |&(topic, fetch_offset): &(&str, i64)| FetchTopic {
         topic: Str::from(topic),
         partitions: vec![FetchPartition {
@@ -57,12 +61,20 @@ async fn fetch(context: &Context, version: i16, wanted: &[(&str, i64)]) -> (Fetc
         }],
         ..FetchTopic::default()
     };
-    let request = FetchRequest {
+    FetchRequest {
         max_wait_ms: i32::try_from(WAIT.as_millis()).unwrap(),
         min_bytes: 1,
         topics: wanted.iter().map(topic).collect(),
         ..FetchRequest::default()
-    };
+    }
+}
+
+/// Returns the response, and whether it took the whole of [`WAIT`].
+async fn send_fetch(
+    context: &Context,
+    version: i16,
+    request: FetchRequest,
+) -> (FetchResponse, bool) {
     let handler = |context, header: RequestHeader, request| async move {
         super::records::fetch::handle(context, &header, request).await
     };
@@ -133,6 +145,30 @@ async fn fetch_at_an_undecided_offset_waits() {
         assert!(answer.try_recv().is_ok());
         let (response, waited) = fetch(context, 12, &[("t", 1)]).await;
         assert!(!waited && partitions(&response)[0].records.size() > 0);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn fetch_that_a_size_limit_has_cut_does_not_wait_for_min_bytes() {
+    with_partition(async |context, harness| {
+        for _ in 0..3 {
+            harness.append(plain(&[&"x".repeat(300)]), Acks::All);
+            harness.quiesce();
+        }
+        for (partition_limit, max_bytes, offset, waits) in [
+            (1000, 9000, 0, false),
+            (9000, 1000, 0, false),
+            (1, 9000, 0, false),
+            (1000, 1000, 1, true),
+        ] {
+            let mut request =
+                FetchRequest { min_bytes: 1000, max_bytes, ..fetch_request(&[("t", offset)]) };
+            request.topics[0].partitions[0].partition_max_bytes = partition_limit;
+            let (response, waited) = send_fetch(context, 12, request).await;
+            assert_eq!(waited, waits, "limits {partition_limit} and {max_bytes}");
+            assert!((1..1000).contains(&partitions(&response)[0].records.size()));
+        }
     })
     .await;
 }

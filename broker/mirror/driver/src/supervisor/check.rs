@@ -142,13 +142,16 @@ async fn read_first(link: &Link, wanted: &Wanted, log: Range<u64>) -> Result<(),
         ..FetchRequest::default()
     };
     let response = async { admin.cluster().broker(leader).await?.send(&request).await };
+    let mut has_records = false;
     for data in response.await.map_err(fault)?.responses.into_iter().flat_map(|it| it.partitions) {
         crate::reader::check(data.error_code)?;
-        if parse(data.records.into_bytes(), offset)?.is_empty() && !log.is_empty() {
-            return Err(Fault::lasting(format!(
-                "the source has not returned its oldest records within {max_wait_ms} ms"
-            )));
-        }
+        has_records |= !parse(data.records.into_bytes(), offset)?.is_empty();
+    }
+    // A source may omit a partition whose records it cannot return yet.
+    if !has_records && !log.is_empty() {
+        return Err(Fault::lasting(format!(
+            "the source has not returned its oldest records within {max_wait_ms} ms"
+        )));
     }
     Ok(())
 }

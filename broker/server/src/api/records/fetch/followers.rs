@@ -6,9 +6,8 @@ use std::cmp::Reverse;
 use synod_node::metadata::{BrokerId, TopicId};
 use synod_node::partition::PartitionView;
 use synod_wire::ErrorCode;
-use synod_wire::messages::fetch::PartitionData;
 
-use super::{Limits, ResponseBudget, read};
+use super::{Limits, PartitionRead, ResponseBudget, read};
 use crate::api::records::produce::wire_offset;
 use crate::context::Context;
 use crate::fetch_sessions::Wanted;
@@ -52,12 +51,12 @@ pub(super) async fn read_here(
     wanted: &Wanted,
     limits: &Limits<'_>,
     budget: ResponseBudget,
-) -> Result<PartitionData, ErrorCode> {
+) -> Result<PartitionRead, ErrorCode> {
     if wanted.fetch_offset > wire_offset(view.high_watermark()) {
         return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
     }
     match read(context, view, wanted, limits, budget).await {
-        Ok(answer) if answer.diverging_epoch.end_offset < 0 => Ok(answer),
+        Ok(answer) if answer.data.diverging_epoch.end_offset < 0 => Ok(answer),
         _ => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
     }
 }

@@ -2,6 +2,7 @@
 
 mod batches;
 mod followers;
+mod response;
 mod tiers;
 
 use std::collections::HashMap;
@@ -15,12 +16,12 @@ use synod_node::metadata::named;
 use synod_node::partition::{PartitionView, Registration};
 use synod_node::security::QuotaKey;
 use synod_wire::messages::fetch::{
-    AbortedTransaction, EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse,
-    NodeEndpoint, PartitionData,
+    AbortedTransaction, EpochEndOffset, FetchRequest, FetchResponse, NodeEndpoint, PartitionData,
 };
 use synod_wire::security::ResourceType::Topic;
 use synod_wire::{ErrorCode, Records, RequestHeader, Str, Uuid};
 
+use self::response::{Look, PartitionRead};
 use self::tiers::ResponseBudget;
 use super::current_leaders::CurrentLeaders;
 use super::lookup::Lookup;
@@ -29,7 +30,7 @@ use crate::api::error_codes::{of_log_error, of_session_error};
 use crate::api::once::each_once;
 use crate::api::topics::internal_topics::check_open;
 use crate::context::Context;
-use crate::fetch_sessions::{Checked, Claim, SessionError, Told, TopicKey, Turn, Wanted};
+use crate::fetch_sessions::{Checked, Claim, SessionError, TopicKey, Turn, Wanted};
 use crate::handles::partition_changes::News;
 
 /// First version whose clients know `KAFKA_STORAGE_ERROR`.
@@ -47,33 +48,11 @@ const LEADERS_FROM: i16 = 16;
 /// Upper limit on a request's `max_wait_ms`.
 const MAX_WAIT: Duration = Duration::from_secs(600);
 
-/// The result of one pass over the requested partitions.
-#[derive(Debug)]
-struct Look {
-    partitions: Vec<PartitionData>,
-    /// Bytes of records.
-    size: usize,
-    /// Whether an error or a redirect requires an immediate response, even without records.
-    urgent: bool,
-    /// Partitions that do not exist.
-    unknown_count: usize,
-    /// Endpoints of the leaders that `partitions` names.
-    leaders: Vec<NodeEndpoint>,
-}
+/// How often a fetch retries withheld records. A full download cache wakes no fetch.
+const WITHHELD_RETRY: Duration = Duration::from_millis(100);
 
-impl Look {
-    /// Whether to respond before `max_wait_ms` has passed.
-    ///
-    /// The `unknown_before` partitions that were already unknown when the request arrived do not
-    /// end the wait. Clients keep requesting them along with others, and would do so in a busy
-    /// loop.
-    fn is_due(&self, min_size: usize, unknown_before: usize) -> bool {
-        let nothing_else = self.unknown_count == self.partitions.len();
-        self.urgent || nothing_else || self.unknown_count > unknown_before || self.size >= min_size
-    }
-}
-
-/// Handles a Fetch request. Responds when `min_bytes` are available or `max_wait_ms` has passed.
+/// Handles a Fetch request. Responds when `min_bytes` are available, a limit has cut the records,
+/// or `max_wait_ms` has passed.
 pub(crate) async fn handle(
     context: &Context,
     header: &RequestHeader,
@@ -98,14 +77,15 @@ pub(crate) async fn handle(
     if !wait.is_zero() && !is_due(&look) {
         look = park(context, &mut turn, &limits, is_due, deadline).await;
     }
-    if header.api_version >= LEADERS_FROM {
-        name_leaders(context, &turn, &mut look);
-    }
+    let node_endpoints = match header.api_version {
+        LEADERS_FROM.. => name_leaders(context, &turn, &mut look),
+        _ => Vec::new(),
+    };
     context.charge(QuotaKey::ConsumerByteRate, look.size);
     if look.size > 0 {
         context.entry().note_progress();
     }
-    respond(turn, look)
+    FetchResponse { node_endpoints, ..response::build(context.broker().sessions(), turn, look) }
 }
 
 /// Converts a request's `max_wait_ms`, clamped to between zero and [`MAX_WAIT`].
@@ -230,8 +210,10 @@ async fn park(
         if is_due(&found) {
             return found;
         }
+        let retry = async { tokio::time::sleep(WITHHELD_RETRY).await };
         tokio::select! {
             () = news.notified() => {}
+            () = retry, if found.is_withheld() => {}
             () = &mut timer => return look(context, turn, limits).await,
             _ = stopping.wait_for(|stopping| *stopping) => return found,
         }
@@ -242,8 +224,7 @@ async fn park(
 async fn look(context: &Context, turn: &mut Turn, limits: &Limits<'_>) -> Look {
     let lookup = Lookup::new(context);
     let partitions = Vec::with_capacity(turn.wanted.len());
-    let mut found =
-        Look { partitions, size: 0, urgent: false, unknown_count: 0, leaders: Vec::new() };
+    let mut found = Look { partitions, urgent: limits.is_over_quota, ..Look::default() };
     for (wanted, checked) in zip(&turn.wanted, &mut turn.checked) {
         let size = limits.response_size.saturating_sub(found.size);
         let budget = ResponseBudget {
@@ -252,22 +233,23 @@ async fn look(context: &Context, turn: &mut Turn, limits: &Limits<'_>) -> Look {
             first: found.size == 0 && !limits.is_over_quota,
         };
         let answer = answer(context, &lookup, wanted, checked, limits, budget).await;
-        let mut answer = answer.unwrap_or_else(|code| refused(wanted.partition, limits.code(code)));
-        match answer.error_code {
+        let mut answer = answer
+            .unwrap_or_else(|code| PartitionRead::failed(wanted.partition, limits.code(code)));
+        match answer.data.error_code {
             // The follower may get the offset soon, so keep waiting. If the fetch times out first,
             // this code sends the client to the leader.
             ErrorCode::OFFSET_NOT_AVAILABLE => {
-                answer.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+                answer.data.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
             }
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::UNKNOWN_TOPIC_ID => {
                 found.unknown_count += 1;
             }
-            code => found.urgent |= !code.is_none() || is_directed(&answer),
+            code => found.urgent |= !code.is_none() || answer.is_directed(),
         }
         // A lone empty batch does not end the wait, or kafkajs would fetch it in a busy loop.
-        match answer.records.size() {
+        match answer.data.records.size() {
             HEADER_SIZE if limits.version < LONE_EMPTY_BATCH_VERSION => {
-                answer.records = Records::default();
+                answer.data.records = Records::default();
             }
             HEADER_SIZE => {}
             size => found.size += size,
@@ -275,11 +257,6 @@ async fn look(context: &Context, turn: &mut Turn, limits: &Limits<'_>) -> Look {
         found.partitions.push(answer);
     }
     found
-}
-
-/// Whether the response redirects the client to another offset or another broker.
-fn is_directed(answer: &PartitionData) -> bool {
-    answer.diverging_epoch.end_offset >= 0 || answer.preferred_read_replica >= 0
 }
 
 /// Reads one partition, or names the preferred read replica.
@@ -290,17 +267,19 @@ async fn answer(
     checked: &mut Checked,
     limits: &Limits<'_>,
     budget: ResponseBudget,
-) -> Result<PartitionData, ErrorCode> {
+) -> Result<PartitionRead, ErrorCode> {
     if let Some(code) = limits.denied.get(&wanted.topic) {
         return Err(*code);
     }
     if context.is_redirected() {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
-    if let Some(view) = checked.view().filter(|_| limits.rack.is_none())
-        && wanted.fetch_offset == wire_offset(view.high_watermark())
-    {
-        return Ok(without_records(&view, wanted, limits.isolated?).0);
+    if let Some(view) = checked.view().filter(|_| limits.rack.is_none()) {
+        // Compare the high watermark that is reported, because the view's may advance meanwhile.
+        let (data, _) = without_records(&view, wanted, limits.isolated?);
+        if wanted.fetch_offset == data.high_watermark {
+            return Ok(PartitionRead::complete(data));
+        }
     }
     *checked = Checked::default();
     let topic = lookup.name(&wanted.topic)?;
@@ -324,16 +303,16 @@ async fn answer(
     };
     let Some(preferred) = preferred else {
         let answer = read(context, &view, wanted, limits, budget).await?;
-        if answer.records.size() == 0 && !is_directed(&answer) {
+        if answer.data.records.size() == 0 && !answer.is_directed() {
             *checked = Checked::by(&view, round);
         }
         return Ok(answer);
     };
     let mut answer = read(context, &view, wanted, limits, ResponseBudget::default()).await?;
-    if !is_directed(&answer) {
-        answer.preferred_read_replica = preferred.as_wire();
+    if !answer.is_directed() {
+        answer.data.preferred_read_replica = preferred.as_wire();
     }
-    Ok(answer)
+    Ok(PartitionRead::complete(answer.data))
 }
 
 /// A response with only the partition's offsets, and the offset up to which the client may read.
@@ -358,14 +337,14 @@ async fn read(
     wanted: &Wanted,
     limits: &Limits<'_>,
     budget: ResponseBudget,
-) -> Result<PartitionData, ErrorCode> {
+) -> Result<PartitionRead, ErrorCode> {
     let (mut answer, end) = without_records(view, wanted, limits.isolated?);
     let log_end = view.log_end();
     if limits.version >= DIVERGENCE_VERSION
         && let Some(diverging) = diverging_epoch(view, wanted, log_end)
     {
         answer.diverging_epoch = diverging;
-        return Ok(answer);
+        return Ok(PartitionRead::complete(answer));
     }
     let from = u64::try_from(wanted.fetch_offset).map_err(|_| ErrorCode::OFFSET_OUT_OF_RANGE)?;
     if from < view.start() || from > log_end.max(view.tiered_end()) {
@@ -374,7 +353,7 @@ async fn read(
     let size = usize::try_from(wanted.max_size).unwrap_or(0).min(budget.size);
     // Undecided or uncommitted offsets are in range, but cannot be read yet.
     if from >= end || (size == 0 && !budget.first) {
-        return Ok(answer);
+        return Ok(PartitionRead { data: answer, has_more: from < end });
     }
     match tiers::read(
         &view.reader(),
@@ -385,7 +364,7 @@ async fn read(
     )
     .await
     {
-        Ok(None) => Ok(answer),
+        Ok(None) => Ok(PartitionRead { data: answer, has_more: true }),
         Ok(Some((slice, found))) => {
             view.metrics().fetch_requests.add(1);
             view.note_sent(slice.size() as u64);
@@ -398,7 +377,7 @@ async fn read(
                 }));
             }
             answer.records = Records::from(slice.batches);
-            Ok(answer)
+            Ok(PartitionRead { data: answer, has_more: slice.next_offset < end })
         }
         Err(error) => {
             tracing::warn!(
@@ -424,70 +403,17 @@ fn diverging_epoch(view: &PartitionView, wanted: &Wanted, end: u64) -> Option<Ep
     diverges.then_some(EpochEndOffset { epoch, end_offset })
 }
 
-fn refused(partition_index: i32, error_code: ErrorCode) -> PartitionData {
-    PartitionData {
-        partition_index,
-        error_code,
-        high_watermark: -1,
-        last_stable_offset: -1,
-        log_start_offset: -1,
-        ..Default::default()
-    }
-}
-
 /// Adds the current leader for a client that used the wrong broker or a stale leader epoch.
-fn name_leaders(context: &Context, turn: &Turn, look: &mut Look) {
+/// Returns the endpoints of those leaders.
+fn name_leaders(context: &Context, turn: &Turn, look: &mut Look) -> Vec<NodeEndpoint> {
     let mut leaders = CurrentLeaders::new(context);
     for (wanted, partition) in turn.wanted.iter().zip(&mut look.partitions) {
         let misled = [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::FENCED_LEADER_EPOCH];
-        if misled.contains(&partition.error_code) {
-            partition.current_leader = leaders.of(&wanted.topic, wanted.partition);
+        if misled.contains(&partition.data.error_code) {
+            partition.data.current_leader = leaders.of(&wanted.topic, wanted.partition);
         }
     }
-    look.leaders = leaders.endpoints();
-}
-
-/// Builds the response from the partitions that the session must report, grouped by topic in the
-/// session's order.
-fn respond(turn: Turn, look: Look) -> FetchResponse {
-    let answers: Vec<(Told, bool)> = look
-        .partitions
-        .iter()
-        .map(|partition| {
-            let told = Told {
-                high_watermark: partition.high_watermark,
-                log_start_offset: partition.log_start_offset,
-            };
-            let news = partition.records.size() > 0
-                || !partition.error_code.is_none()
-                || is_directed(partition);
-            (told, news)
-        })
-        .collect();
-    let included = turn.finish(&answers);
-    let (session_id, node_endpoints) = (turn.session_id, look.leaders);
-    let mut response = FetchResponse { session_id, node_endpoints, ..Default::default() };
-    let mut last = None;
-    for ((wanted, partition), included) in
-        turn.wanted.into_iter().zip(look.partitions).zip(included)
-    {
-        if !included {
-            continue;
-        }
-        match response.responses.last_mut() {
-            Some(topic) if last.as_ref() == Some(&wanted.topic) => topic.partitions.push(partition),
-            _ => {
-                last = Some(wanted.topic.clone());
-                let (topic, topic_id) = match wanted.topic {
-                    TopicKey::Name(name) => (name, Uuid::default()),
-                    TopicKey::Id(id) => (Str::EMPTY, id),
-                };
-                let partitions = vec![partition];
-                response.responses.push(FetchableTopicResponse { topic, topic_id, partitions });
-            }
-        }
-    }
-    response
+    leaders.endpoints()
 }
 
 #[cfg(test)]

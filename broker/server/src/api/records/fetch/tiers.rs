@@ -29,8 +29,8 @@ pub(super) struct ResponseBudget {
 
 /// Returns batches, with their aborted transactions from the same tier if `is_isolated`.
 ///
-/// `None` means that the fetch must wait for a download. That includes a failing store, because all
-/// clients handle an empty response. Leading empty batches are skipped, so that they count neither
+/// `None` means that the records are withheld for now, for example until a download ends or a
+/// failing store recovers. Leading empty batches are skipped, so that they count neither
 /// against the size nor as the one batch that may exceed it.
 pub(super) async fn read(
     log: &LogReader,
