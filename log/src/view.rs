@@ -415,8 +415,21 @@ impl LogView {
     /// # Errors
     /// [`LogError::Corrupt`] and [`LogError::Io`].
     pub fn batch_for_timestamp(&self, timestamp: i64, end: u64) -> LogResult<Option<Bytes>> {
+        self.batch_for_timestamp_in(timestamp, 0..end)
+    }
+
+    /// As [`LogView::batch_for_timestamp`], from the batch that contains `offsets.start` on.
+    ///
+    /// # Errors
+    /// [`LogError::Corrupt`] and [`LogError::Io`].
+    pub fn batch_for_timestamp_in(
+        &self,
+        timestamp: i64,
+        offsets: Range<u64>,
+    ) -> LogResult<Option<Bytes>> {
+        let end = offsets.end;
         self.retry(|| {
-            let start = self.start();
+            let start = self.start().max(offsets.start);
             for segment in segments_from(&self.shared.segments(), start) {
                 if segment.base() >= end {
                     break;
@@ -435,27 +448,27 @@ impl LogView {
         })
     }
 
-    /// The first batch below `end` that holds the greatest timestamp of all batches below `end`.
-    ///
-    /// # Errors
-    /// [`LogError::Corrupt`] and [`LogError::Io`].
-    pub fn batch_of_max_timestamp(&self, end: u64) -> LogResult<Option<Bytes>> {
-        let greatest = self.max_timestamp(end)?;
-        greatest.map_or(Ok(None), |timestamp| self.batch_for_timestamp(timestamp, end))
-    }
-
     /// Greatest timestamp of the batches below `end`; `None` if there are none or none has one.
     ///
     /// # Errors
     /// [`LogError::Corrupt`] and [`LogError::Io`].
     pub fn max_timestamp(&self, end: u64) -> LogResult<Option<i64>> {
+        self.max_timestamp_in(0..end)
+    }
+
+    /// As [`LogView::max_timestamp`], from the batch that contains `offsets.start` on.
+    ///
+    /// # Errors
+    /// [`LogError::Corrupt`] and [`LogError::Io`].
+    pub fn max_timestamp_in(&self, offsets: Range<u64>) -> LogResult<Option<i64>> {
+        let end = offsets.end;
         self.retry(|| {
+            let start = self.start().max(offsets.start);
             let mut greatest = -1;
-            for segment in segments_from(&self.shared.segments(), self.start()) {
-                if segment.base() >= end {
+            for segment in segments_from(&self.shared.segments(), start) {
+                if segment.base().max(start) >= end {
                     break;
                 }
-                let start = self.start();
                 if segment.base() >= start && segment.end() <= end {
                     greatest = greatest.max(segment.max_timestamp());
                     continue;

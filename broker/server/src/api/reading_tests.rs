@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use synod_log::batch::Batch;
 use synod_node::config::Config;
 use synod_node::controller::request::{CreateTopics, NewTopic};
 use synod_node::metadata::TopicId;
 use synod_node::partition::Acks;
 use synod_node::partition::lone::{Harness, KEY, plain};
+use synod_wire::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
 use synod_wire::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,
 };
@@ -189,6 +191,38 @@ async fn offset_at(context: &Context, timestamp: i64) -> (i64, i32) {
     let found = &response.topics[0].partitions[0];
     assert_eq!(found.error_code, ErrorCode::NONE);
     (found.offset, found.leader_epoch)
+}
+
+fn batch_at(timestamps: &[i64]) -> Batch {
+    let mut builder = BatchBuilder::new();
+    for &timestamp in timestamps {
+        builder.append(&NewRecord { timestamp, ..NewRecord::default() }).unwrap();
+    }
+    Batch::parse(builder.build(Compression::None, ProducerStamp::NONE).unwrap()).unwrap().0
+}
+
+#[tokio::test]
+async fn search_by_time_finds_the_first_remaining_record_after_every_trim() {
+    const MAX_TIMESTAMP: i64 = -3;
+    const TIMES: [i64; 12] = [9, 1, 2, 8, 6, 3, 4, 6, 1, 5, 2, 3];
+    with_partition(async |context, harness| {
+        for timestamps in TIMES.chunks(3) {
+            harness.append(batch_at(timestamps), Acks::All);
+            harness.quiesce();
+        }
+        for start in 0..=TIMES.len() {
+            harness.partition.delete(Some(start as u64), None, &mut harness.effects).unwrap();
+            harness.quiesce();
+            let greatest = TIMES[start..].iter().copied().max().unwrap_or(0);
+            for query in (0..=10).chain([MAX_TIMESTAMP]) {
+                let time = if query == MAX_TIMESTAMP { greatest } else { query };
+                let expected = (start..TIMES.len()).find(|offset| TIMES[*offset] >= time);
+                let (found, _) = offset_at(context, query).await;
+                assert_eq!(usize::try_from(found).ok(), expected, "{query} from offset {start}");
+            }
+        }
+    })
+    .await;
 }
 
 /// Where a leader epoch ended, for a client that knows of the one in `current`: the epoch that is

@@ -9,3 +9,4 @@ pub(super) mod offset_for_leader_epoch;
 pub(super) mod produce;
 pub(crate) mod share;
 pub(super) mod succession;
+mod time_search;

@@ -1,0 +1,156 @@
+//! Finds records by their timestamps.
+//!
+//! Indexes and batch headers only name candidates. The record that gave a batch its maximum
+//! timestamp may have been trimmed or compacted, and then the search continues.
+
+use std::cmp::Reverse;
+use std::ops::Range;
+use std::task::Poll;
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_log::LogView;
+use synod_node::partition::{LogReader, PartitionView, Seek};
+use synod_wire::ErrorCode;
+use synod_wire::batch::{Batch, BatchError};
+use tokio::time::{Instant, timeout_at};
+
+use crate::api::error_codes::of_log_error;
+
+/// Largest decompressed size of a batch that is searched, in bytes.
+const DECOMPRESSED_SIZE: usize = 256 << 20;
+
+/// How long a search waits for the object store, and how often it checks.
+const REMOTE_TIMEOUT: Duration = Duration::from_secs(25);
+const REMOTE_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// A record's offset and timestamp.
+type Found = Option<(i64, i64)>;
+
+/// The result of searching one batch.
+struct Candidate {
+    offsets: Range<u64>,
+    /// The first record at or after the wanted timestamp.
+    first: Found,
+    /// The newest of the records before that one.
+    newest_older: Found,
+}
+
+/// The first record below `end` with a timestamp at or after `timestamp`.
+pub(super) async fn first_at(
+    view: &PartitionView,
+    end: u64,
+    timestamp: i64,
+) -> Result<Found, ErrorCode> {
+    let deadline = Instant::now() + REMOTE_TIMEOUT;
+    let mut from = 0;
+    while from < end {
+        let log = view.reader();
+        let local_start = log.local_start();
+        from = from.max(log.start());
+        let seek = Seek { offset: from, ..Seek::timestamp(timestamp) };
+        let remote = timeout_at(deadline, remote_batch(&log, seek)).await;
+        let remote = remote.unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT))?;
+        let is_local = remote.is_none();
+        let search = move || match remote {
+            Some(batch) => search_batch(batch, from, timestamp).map(Some),
+            None => search_local(log.local(), from..end, timestamp),
+        };
+        let candidate = blocking(search).await;
+        // Records have moved to the object store between the two searches.
+        if is_local && view.reader().is_remote(local_start) {
+            continue;
+        }
+        let Some(candidate) = candidate? else { break };
+        if candidate.first.is_some() {
+            return Ok(candidate.first);
+        }
+        from = candidate.offsets.end;
+    }
+    Ok(None)
+}
+
+/// The first record with the greatest timestamp below `end`. As in Kafka, this search covers only
+/// the disk.
+pub(super) async fn newest(view: &PartitionView, end: u64) -> Result<Found, ErrorCode> {
+    loop {
+        let log = view.reader();
+        let local_start = log.local_start();
+        let found = blocking(move || newest_in(log.local(), log.start()..end)).await;
+        if view.reader().local_start() == local_start {
+            return found;
+        }
+    }
+}
+
+fn newest_in(log: &LogView, offsets: Range<u64>) -> Result<Found, ErrorCode> {
+    let mut newest: Found = None;
+    let mut ranges = vec![offsets];
+    while let Some(range) = ranges.pop() {
+        let least = newest.map_or(0, |(_, timestamp)| timestamp);
+        let greatest = log.max_timestamp_in(range.clone()).map_err(|error| of_log_error(&error))?;
+        let Some(greatest) = greatest.filter(|greatest| *greatest >= least) else { continue };
+        let Some(candidate) = search_local(log, range.clone(), greatest)? else { continue };
+        newest = newer(newest, candidate.first.or(candidate.newest_older));
+        if candidate.first.is_none() {
+            ranges.push(range.start..candidate.offsets.start);
+            ranges.push(candidate.offsets.end..range.end);
+        }
+    }
+    Ok(newest.filter(|(_, timestamp)| *timestamp >= 0))
+}
+
+/// The record with the greater timestamp, or else the lower offset.
+fn newer(one: Found, other: Found) -> Found {
+    one.into_iter().chain(other).max_by_key(|&(offset, timestamp)| (timestamp, Reverse(offset)))
+}
+
+/// Runs a search on a thread that may wait for the device.
+async fn blocking<T: Send + 'static>(
+    search: impl FnOnce() -> Result<T, ErrorCode> + Send + 'static,
+) -> Result<T, ErrorCode> {
+    tokio::task::spawn_blocking(search).await.unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR))
+}
+
+async fn remote_batch(log: &LogReader, seek: Seek) -> Result<Option<Bytes>, ErrorCode> {
+    loop {
+        match log.poll_remote(seek) {
+            Poll::Ready(Ok(found)) => return Ok(found.and_then(|mut it| it.slice.batches.pop())),
+            Poll::Ready(Err(_)) => return Err(ErrorCode::KAFKA_STORAGE_ERROR),
+            Poll::Pending => tokio::time::sleep(REMOTE_POLL_INTERVAL).await,
+        }
+    }
+}
+
+fn search_local(
+    log: &LogView,
+    offsets: Range<u64>,
+    timestamp: i64,
+) -> Result<Option<Candidate>, ErrorCode> {
+    let from = offsets.start;
+    let batch =
+        log.batch_for_timestamp_in(timestamp, offsets).map_err(|error| of_log_error(&error))?;
+    batch.map(|batch| search_batch(batch, from.max(log.start()), timestamp)).transpose()
+}
+
+/// Searches the records of a batch from the offset `from` on.
+fn search_batch(mut bytes: Bytes, from: u64, timestamp: i64) -> Result<Candidate, ErrorCode> {
+    let corrupt = |_: BatchError| ErrorCode::CORRUPT_MESSAGE;
+    let batch = Batch::split_from(&mut bytes).map_err(corrupt)?;
+    let header = batch.header();
+    let offsets = header.base_offset.cast_unsigned()..header.end_offset().cast_unsigned();
+    let mut candidate = Candidate { offsets, first: None, newest_older: None };
+    for record in batch.records(DECOMPRESSED_SIZE).map_err(corrupt)? {
+        let record = record.map_err(corrupt)?;
+        if record.offset.cast_unsigned() < from {
+            continue;
+        }
+        let found = Some((record.offset, record.timestamp));
+        if record.timestamp >= timestamp {
+            candidate.first = found;
+            break;
+        }
+        candidate.newest_older = newer(candidate.newest_older, found);
+    }
+    Ok(candidate)
+}
