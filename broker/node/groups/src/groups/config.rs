@@ -14,6 +14,10 @@ pub(super) const PROTOCOLS: usize = 1000;
 /// Bytes of the records of one request: they must fit into one batch.
 pub(super) const RECORDS_SIZE: usize = 1 << 20;
 
+/// Bytes of a classic group's record, which has the subscription and assignment of every member.
+/// It is half of the largest batch that a coordinator replays. `memory.members` also applies.
+pub(super) const GROUP_RECORD_SIZE: usize = 32 << 20;
+
 /// How long a new member may wait for its first generation before it counts as silent, as in Kafka.
 pub(super) const NEW_MEMBER_JOIN_TIMEOUT_MS: u64 = 5 * 60 * 1000;
 

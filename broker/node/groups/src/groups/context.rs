@@ -9,7 +9,7 @@ use synod_cluster::state_log::{NotDone, Now, StateLog, Unserved};
 use synod_wire::Str;
 
 use super::classic::member::Member;
-use super::config::RECORDS_SIZE;
+use super::config::GROUP_RECORD_SIZE;
 use super::counters::GroupCounters;
 use super::error::GroupError;
 use super::memory::GroupMemory;
@@ -88,7 +88,15 @@ impl GroupContext {
     /// Writes what is known of a group from now on; [`Done`] tells when it is decided.
     pub(super) fn store(&mut self, group: &Str, stored: StoredGroup, purpose: Purpose) {
         let (done, group) = (self.done.clone(), group.clone());
-        if group_size(&group, &stored) > RECORDS_SIZE {
+        let size = group_size(&group, &stored);
+        if size > GROUP_RECORD_SIZE {
+            tracing::warn!(
+                ?group,
+                size,
+                limit = GROUP_RECORD_SIZE,
+                "a group's subscriptions and assignments are too large to store, so its rebalance \
+                 fails; split the group, or use group.protocol=consumer"
+            );
             return done.push(Stored { group, purpose, outcome: Err(GroupError::TooLarge) });
         }
         let record = GroupRecord::Group { group: group.clone(), stored: Arc::new(stored) };

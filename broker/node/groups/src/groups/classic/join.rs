@@ -56,6 +56,11 @@ impl Coordinator {
         }
         let size = join.protocols.iter().map(|one| one.name.as_bytes().len() + one.metadata.len());
         if join.protocols.len() > PROTOCOLS || size.sum::<usize>() > PROTOCOLS_SIZE {
+            tracing::warn!(
+                group = ?join.group, size_limit = PROTOCOLS_SIZE, count_limit = PROTOCOLS,
+                "rejecting a group member whose protocols are too large or too many; subscribe it \
+                 to fewer topics, or configure fewer assignors"
+            );
             return Err(GroupError::TooLarge);
         }
         // Of a protocol that is named twice, the first counts.

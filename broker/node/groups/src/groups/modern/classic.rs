@@ -19,7 +19,7 @@ use synod_wire::{Str, Uuid};
 
 use super::draft::Draft;
 use super::state::{GroupType, Partition, STABLE, UNRELEASED, UNREVOKED, by_topic, partitions};
-use crate::groups::config::RECORDS_SIZE;
+use crate::groups::config::GROUP_RECORD_SIZE;
 use crate::groups::consumer_protocol::CONSUMER;
 use crate::groups::context::group_size;
 use crate::groups::error::GroupError;
@@ -137,7 +137,7 @@ impl Draft {
             leader: None,
             since_ms: Some(self.now_ms),
         };
-        if group_size(&self.id, &stored) <= RECORDS_SIZE {
+        if group_size(&self.id, &stored) <= GROUP_RECORD_SIZE {
             self.records.extend(std::mem::take(&mut self.group).tombstones(&self.id));
             let (group, stored) = (self.id.clone(), Arc::new(stored));
             self.records.push(GroupRecord::Group { group, stored });

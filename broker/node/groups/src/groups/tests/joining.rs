@@ -84,12 +84,25 @@ fn assignments_that_cannot_be_written_begin_another_rebalance() {
 }
 
 #[test]
+fn group_with_a_record_of_several_mebibytes_becomes_stable() {
+    let mut lab = Lab::prompt();
+    let (id, waiting) = lab.send_new_join();
+    lab.pass(100);
+    joined(&waiting.now());
+    let assignments = vec![(id.clone(), Bytes::from(vec![0; 3 << 20]))];
+    let sync = Sync { claim: claim(&id, 1), assignments, ..Sync::default() };
+    let sync = lab.ask(|reply| GroupRequest::Sync(Box::new(sync), reply));
+    assert_eq!(sync.now().map(|synced| synced.assignment.len()), Ok(3 << 20));
+    assert_eq!(lab.phase(), "Stable");
+}
+
+#[test]
 fn assignments_too_large_for_a_record_are_rejected() {
     let mut lab = Lab::prompt();
     let (id, waiting) = lab.send_new_join();
     lab.pass(100);
     joined(&waiting.now());
-    let assignments = vec![(id.clone(), Bytes::from(vec![0; 2 << 20]))];
+    let assignments = vec![(id.clone(), Bytes::from(vec![0; 32 << 20]))];
     let sync = Sync { claim: claim(&id, 1), assignments, ..Sync::default() };
     let sync = lab.ask(|reply| GroupRequest::Sync(Box::new(sync), reply));
     assert_eq!(sync.now(), Err(GroupError::TooLarge));
