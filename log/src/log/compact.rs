@@ -78,7 +78,12 @@ impl Log {
     pub fn active_age_ms(&self, now_ms: i64) -> u64 {
         let first_ms = self.active.first_timestamp().filter(|time| *time >= 0);
         let age_ms = first_ms.and_then(|time| u64::try_from(now_ms.saturating_sub(time)).ok());
-        age_ms.unwrap_or(0).max(self.maintenance.age_ms(self.active.base()))
+        age_ms.unwrap_or(0).max(self.active_held_ms())
+    }
+
+    /// For how long this process has had the active segment's first batch, as of the last tick.
+    pub fn active_held_ms(&self) -> u64 {
+        self.maintenance.age_ms(self.active.base())
     }
 
     /// Starts to compact all segments that begin before `upto`. Returns `None` if it has to wait

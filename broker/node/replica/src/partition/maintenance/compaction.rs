@@ -57,9 +57,24 @@ impl Partition {
         if config.compact
             && self.is_ready()
             && self.log.is_loaded()
-            && u128::from(self.log.active_age_ms(now_ms)) > config.compaction.lag_max.as_millis()
+            && u128::from(self.active_lag_ms(now_ms)) > config.compaction.lag_max.as_millis()
         {
             self.log.want_roll_before(u64::MAX);
+        }
+    }
+
+    /// For how long the active segment's first record has been waiting for a compaction.
+    ///
+    /// A leader knows when its own records arrived. By their timestamps, backdated ones would each
+    /// cause a rewrite of the whole log. For records of an earlier round the timestamp counts too,
+    /// so that restarts and failovers do not postpone their compaction.
+    fn active_lag_ms(&self, now_ms: i64) -> u64 {
+        let log = self.view.log();
+        let epoch = log.epochs().epoch_at(log.active_start().max(log.start()));
+        if epoch.map(i32::cast_unsigned) == self.view.leading_round() {
+            self.log.active_held_ms()
+        } else {
+            self.log.active_age_ms(now_ms)
         }
     }
 

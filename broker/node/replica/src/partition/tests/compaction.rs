@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use synod_cluster::kafka_config::TopicConfig;
+use synod_cluster::limits::{DATA_TICKS, REPLICA_TICK};
 use synod_wire::batch::{BatchBuilder, Compression, NewRecord};
 
 use super::super::lone::Harness;
@@ -72,4 +73,36 @@ fn latest_values_expire_only_if_the_policy_includes_delete() {
         partition.maintain(9_000, true, &mut effects).expect("log");
         assert_eq!(partition.log().start(), start);
     }
+}
+
+/// A leader with `max.compaction.lag.ms=5000` that has just written a record with timestamp 1000.
+fn with_backdated_record() -> Harness {
+    written_at(&[1_000], |config| {
+        config.segment_size = 1 << 20;
+        config.compaction.lag_max = Duration::from_secs(5);
+    })
+}
+
+fn requests_roll(harness: &mut Harness, now_ms: i64) -> bool {
+    harness.partition.maintain(now_ms, false, &mut harness.effects).expect("log");
+    !harness.effects.rolls.is_empty()
+}
+
+#[test]
+fn max_lag_of_a_backdated_record_counts_from_its_arrival() {
+    let mut harness = with_backdated_record();
+    assert!(!requests_roll(&mut harness, 100_000));
+    let tick_ms = (REPLICA_TICK * DATA_TICKS).as_millis() as u64;
+    harness.partition.ticks += 5_000 / tick_ms;
+    assert!(!requests_roll(&mut harness, 105_000));
+    harness.partition.ticks += 1;
+    assert!(requests_roll(&mut harness, 105_050));
+}
+
+#[test]
+fn max_lag_of_an_earlier_leaders_record_counts_from_its_timestamp() {
+    let mut harness = with_backdated_record();
+    harness.lead(2);
+    assert!(!requests_roll(&mut harness, 6_000));
+    assert!(requests_roll(&mut harness, 6_001));
 }
