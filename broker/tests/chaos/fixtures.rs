@@ -1,7 +1,7 @@
 //! Today's brokers start on data directories that released versions wrote.
 //!
-//! `broker/tests/fixtures/write` shows the data written with the third release. The second got the
-//! same, without the features of cluster versions 6 and 7.
+//! `broker/tests/fixtures/write` shows the data written with the fourth release. The third got the
+//! same without the features of cluster version 8, and the second also without those of 6 and 7.
 
 use std::fs;
 use std::path::Path;
@@ -85,22 +85,25 @@ async fn the_third_releases_data_is_complete_after_a_kill() {
     check_third_release("fb3dffb-killed").await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_fourth_releases_data_is_complete_after_a_clean_stop() {
+    check_fourth_release("5e79b63").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_fourth_releases_data_is_complete_after_a_kill() {
+    check_fourth_release("5e79b63-killed").await;
+}
+
 async fn check_second_release(name: &str) {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    check_kv_store(&start_and_check(directory.path(), name).await, 2);
+    check_kv_store(&start_and_check(directory.path(), name, &[]).await, 2);
 }
 
 async fn check_third_release(name: &str) {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let mut cluster = start_and_check(directory.path(), name).await;
-    // After a restore, revisions continue from the time in microseconds.
-    assert_eq!(cluster.ask("kv get restored")["keys"][0]["value"], "yes");
-    let revision = cluster.ask("kv get colour")["keys"][0]["create_revision"].as_u64();
-    check_kv_store(&cluster, revision.filter(|it| *it > 1 << 50).expect("a restored revision"));
-    assert_eq!(cluster.ask("group describe modern")[0]["partitions"][0]["committed_offset"], 200);
-    check_queue(&cluster);
-    check_schedules(&mut cluster);
-    check_mirror(&cluster, &directory.path().join("brokers/source"));
+    let mut cluster = start_and_check(directory.path(), name, &[]).await;
+    check_versions_6_and_7(&mut cluster, directory.path());
 
     let protect = "topic alter numbers --set deletion.protection=true";
     cluster.refused(protect, "synod cluster upgrade");
@@ -108,15 +111,45 @@ async fn check_third_release(name: &str) {
     cluster.run(protect);
 }
 
-/// Checks the data that the second and the third release have in common.
-async fn start_and_check(directory: &Path, name: &str) -> TestCluster {
+async fn check_fourth_release(name: &str) {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let store = directory.path().join("brokers/store");
+    let store = format!("--set=object_store.url=file://{}", store.display());
+    let mut cluster = start_and_check(directory.path(), name, &[&store]).await;
+    check_versions_6_and_7(&mut cluster, directory.path());
+
+    cluster.refused("topic delete guarded --yes", "deletion.protection");
+    let guarded = cluster.ask("topic describe guarded");
+    assert_eq!(guarded[0]["partitions"][0]["replicas"], json!([3, 1, 2]));
+    assert!(cluster.run("access-key list").contains("alice"));
+    assert!(cluster.read("tiered").starts_with("only-in-the-store\nlater\n"));
+
+    cluster.run("cluster upgrade");
+    cluster.run("backup restore monday --topic numbers --as monday");
+    let numbers = cluster.read("numbers");
+    cluster.until("the backup is restored", |cluster| cluster.read("monday") == numbers);
+}
+
+fn check_versions_6_and_7(cluster: &mut TestCluster, directory: &Path) {
+    // After a restore, revisions continue from the time in microseconds.
+    assert_eq!(cluster.ask("kv get restored")["keys"][0]["value"], "yes");
+    let revision = cluster.ask("kv get colour")["keys"][0]["create_revision"].as_u64();
+    check_kv_store(cluster, revision.filter(|it| *it > 1 << 50).expect("a restored revision"));
+    assert_eq!(cluster.ask("group describe modern")[0]["partitions"][0]["committed_offset"], 200);
+    check_queue(cluster);
+    check_schedules(cluster);
+    check_mirror(cluster, &directory.join("brokers/source"));
+}
+
+/// Checks the data that all releases from the second on have in common.
+async fn start_and_check(directory: &Path, name: &str, more_args: &[&str]) -> TestCluster {
     let args = [
         "--kv-listen=127.0.0.1:0",
         "--set=kv.protocol=PLAINTEXT",
         "--set=acl.enabled=true",
         "--set=acl.super_users=User:ANONYMOUS",
     ];
-    let mut cluster = start_on_fixture(directory, name, &args).await;
+    let mut cluster = start_on_fixture(directory, name, &[&args, more_args].concat()).await;
     cluster.run("cluster health --wait=60");
     check_records(&mut cluster);
     check_security(&cluster);
