@@ -42,6 +42,15 @@ pub struct LastMarker {
     pub end: u64,
 }
 
+/// A marker that becomes its producer's last one again if the next one is truncated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Superseded {
+    producer_id: i64,
+    marker: LastMarker,
+    /// First offset after the producer's next marker.
+    next_end: u64,
+}
+
 /// The transactions of one log up to its end.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Transactions {
@@ -54,6 +63,8 @@ pub struct Transactions {
     /// Aborted transactions, ordered by marker offset.
     aborted: VecDeque<Ended>,
     markers: BTreeMap<i64, LastMarker>,
+    /// Markers whose successor may be undecided, ordered by the successor's offset.
+    superseded: VecDeque<Superseded>,
 }
 
 impl Transactions {
@@ -71,17 +82,33 @@ impl Transactions {
     /// Forgets the markers of producers that are not known any more.
     pub(crate) fn retain_markers(&mut self, is_known: impl Fn(i64) -> bool) {
         self.markers.retain(|producer_id, _| is_known(*producer_id));
+        self.superseded.retain(|old| is_known(old.producer_id));
     }
 
-    /// A copy with only the last markers, as far as they lie before an offset.
+    /// A copy with only each producer's last marker before an offset. It may be missing if the
+    /// producer has a later marker that is decided.
     pub(crate) fn markers_before(&self, offset: u64) -> Transactions {
-        let markers = self.markers.iter().filter(|it| it.1.end <= offset).map(|it| (*it.0, *it.1));
-        Transactions { markers: markers.collect(), ..Transactions::default() }
+        let mut markers = BTreeMap::new();
+        markers.extend(self.all_markers().filter(|(_, marker)| marker.end <= offset));
+        Transactions { markers, ..Transactions::default() }
+    }
+
+    /// All remembered markers with their producer ids. Those of one producer ascend.
+    fn all_markers(&self) -> impl Iterator<Item = (i64, LastMarker)> {
+        let superseded = self.superseded.iter().map(|old| (old.producer_id, old.marker));
+        superseded.chain(self.markers.iter().map(|(id, marker)| (*id, *marker)))
+    }
+
+    fn push_marker(&mut self, producer_id: i64, next: LastMarker) {
+        if let Some(marker) = self.markers.insert(producer_id, next) {
+            self.superseded.push_back(Superseded { producer_id, marker, next_end: next.end });
+        }
     }
 
     /// Forgets the markers before an offset.
     pub(crate) fn forget_markers_before(&mut self, offset: u64) {
         self.markers.retain(|_, marker| marker.end > offset);
+        self.superseded.retain(|old| old.marker.end > offset);
     }
 
     /// Where the open transaction of a producer begins.
@@ -99,9 +126,9 @@ impl Transactions {
         self.open.len()
     }
 
-    /// The last markers that are remembered, one for each producer.
+    /// Each producer's last marker, and those that a truncation could make its last one again.
     pub fn last_markers(&self) -> impl Iterator<Item = LastMarker> {
-        self.markers.values().copied()
+        self.all_markers().map(|(_, marker)| marker)
     }
 
     /// Aborted transactions by producer and first offset, each with the offset of its marker.
@@ -127,7 +154,7 @@ impl Transactions {
             return;
         };
         let last = LastMarker { number: marker.number, end: header.end_offset() };
-        self.markers.insert(producer_id, last);
+        self.push_marker(producer_id, last);
         // The transaction may have no records in this partition.
         let Some(first) = self.open.remove(&producer_id) else { return };
         self.open_offsets.remove(&first);
@@ -142,7 +169,7 @@ impl Transactions {
 
     /// Whether every transaction has a decided marker.
     pub(crate) fn are_decided(&self) -> bool {
-        self.open.is_empty() && self.undecided.is_empty()
+        self.open.is_empty() && self.undecided.is_empty() && self.superseded.is_empty()
     }
 
     /// The last stable offset: the first offset of the oldest transaction without a decided marker,
@@ -150,6 +177,9 @@ impl Transactions {
     pub(crate) fn stable_end(&mut self, decided_end: u64) -> u64 {
         while self.undecided.front().is_some_and(|ended| ended.marker < decided_end) {
             self.undecided.pop_front();
+        }
+        while self.superseded.front().is_some_and(|old| old.next_end <= decided_end) {
+            self.superseded.pop_front();
         }
         let open = self.open_offsets.first().copied();
         let undecided = self.undecided.iter().map(|ended| ended.first);
@@ -193,7 +223,7 @@ impl Transactions {
         4 * size_of::<u32>()
             + self.open.len() * OPEN_SIZE
             + ended_count * ENDED_SIZE
-            + self.markers.len() * MARKER_SIZE
+            + (self.superseded.len() + self.markers.len()) * MARKER_SIZE
     }
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
@@ -214,9 +244,10 @@ impl Transactions {
         self.encode_markers(out);
     }
 
+    /// Earlier releases keep only the last entry of each producer.
     fn encode_markers(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&count(self.markers.len()));
-        for (id, LastMarker { number, end }) in &self.markers {
+        out.extend_from_slice(&count(self.superseded.len() + self.markers.len()));
+        for (id, LastMarker { number, end }) in self.all_markers() {
             out.extend_from_slice(&id.to_le_bytes());
             out.extend_from_slice(&number.to_le_bytes());
             out.extend_from_slice(&end.to_le_bytes());
@@ -241,8 +272,9 @@ impl Transactions {
         }
         for _ in 0..fields.u32()? {
             let (id, number, end) = (fields.i64()?, fields.u64()?, fields.u64()?);
-            decoded.markers.insert(id, LastMarker { number, end });
+            decoded.push_marker(id, LastMarker { number, end });
         }
+        decoded.superseded.make_contiguous().sort_by_key(|old| old.next_end);
         // Offsets must be ordered and below `end`, because later batches are applied after them.
         let ascend = |all: &VecDeque<Ended>| {
             let is_before_end = all.back().is_none_or(|last| last.marker < end);
@@ -326,6 +358,20 @@ mod tests {
         assert_eq!(aborted(&all, 3, 5), [(2, 4), (1, 0)]);
         assert_eq!(aborted(&all, 8, 9), [(4, 8)]);
         assert_eq!(aborted(&all, 10, 11), []);
+    }
+
+    #[test]
+    fn superseded_marker_is_kept_until_its_successor_is_decided() {
+        let mut all = replay(&[(2, COMMIT), (1, COMMIT), (2, ABORT), (1, ABORT), (2, COMMIT)]);
+        let mut bytes = Vec::new();
+        all.encode(&mut bytes);
+        assert_eq!(Transactions::decode(&mut Fields(&bytes), 5).as_ref(), Some(&all));
+        assert_eq!(all.markers_before(4).last_marker(2), Some(LastMarker { number: 2, end: 3 }));
+        for (decided_end, count) in [(2, 5), (3, 4), (5, 2)] {
+            assert!(!all.are_decided());
+            all.stable_end(decided_end);
+            assert_eq!(all.last_markers().count(), count);
+        }
     }
 
     #[test]

@@ -86,3 +86,31 @@ fn last_markers_outlive_their_segments_and_reach_a_new_replica() {
         assert_eq!(numbers(open(&disk, DIR.as_ref(), &small_config(), 4).0), [Some(2), Some(4)]);
     }
 }
+
+#[test]
+fn marker_of_a_deleted_segment_is_the_last_one_again_after_its_successor_is_truncated() {
+    for is_restarted in [false, true] {
+        let disk: Arc<dyn Storage> = Arc::new(MemoryStorage::new(0));
+        disk.create_dir(DIR.as_ref()).expect("created");
+        let reopen = |log: Log| {
+            let mark = log.close().expect("closed");
+            open(&disk, DIR.as_ref(), &small_config(), mark).0
+        };
+        let mut log = Log::create(disk.clone(), DIR.as_ref(), small_config()).expect("created");
+        abort(&mut log, 1);
+        sync(&mut log);
+        log.roll().expect("rolled");
+        let marker = log.transactions().last_marker(1);
+        abort(&mut log, 1);
+        sync(&mut log);
+        if is_restarted {
+            log = reopen(log);
+        }
+        assert_eq!(log.stable_end(3), 2);
+        log.trim(2).expect("trimmed");
+        run_background(&mut log);
+        log.truncate(3).expect("truncated");
+        assert_eq!(log.transactions().last_marker(1), marker);
+        assert_eq!(reopen(log).transactions().last_marker(1), marker);
+    }
+}
