@@ -1,8 +1,9 @@
 //! Brokers whose system clocks are wrong by more than the retention of their topics.
 
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use synod_client::producer::{Producer, ProducerConfig, ProducerRecord};
+use synod_wire::schedule::DELAY;
 
 use super::cluster::TestCluster;
 use super::faults::Fault;
@@ -83,4 +84,41 @@ async fn single_broker_distrusts_a_jump_also_after_a_restart() {
     cluster.restart(1);
     check_retention(&cluster).await;
     says(&cluster, 1, &["or its clock has jumped ahead"]).await;
+}
+
+/// Schedules a record with a delay of a second, and waits for it as the target's record `number`.
+async fn check_delay(cluster: &TestCluster, number: u64) {
+    let client = cluster.admin().await.cluster().clone();
+    let producer = Producer::new(client, ProducerConfig::default()).expect("a producer");
+    let record = ProducerRecord::new("later").value("x").header(DELAY, Some("1s".into()));
+    let sent = Instant::now();
+    producer.write(record).await.expect("an append");
+    until("the delivery", || {
+        cluster.ask("topic describe jobs")[0]["partitions"][0]["end_offset"] == number
+    })
+    .await;
+    // The broker rounds its clocks to milliseconds.
+    assert!(sent.elapsed() >= Duration::from_millis(995));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn delay_is_kept_after_a_sleep_and_after_a_run_with_a_wrong_clock() {
+    let mut cluster = TestCluster::start_faulty(1, &[]).await;
+    cluster.create_on("jobs", &[1]).await;
+    cluster.run("topic create later --config schedule.target=jobs");
+    cluster.inject(1, Fault::WrongClock(EIGHT_DAYS));
+    check_delay(&cluster, 1).await;
+
+    cluster.kill(1);
+    let saved = cluster.data_dir(1).join("clock");
+    std::fs::write(&saved, "").expect("a directory");
+    cluster.restart(1);
+    until("the wrong time is saved", || saved.metadata().is_ok_and(|file| file.len() > 0)).await;
+    check_delay(&cluster, 2).await;
+
+    cluster.kill(1);
+    cluster.repair(1);
+    cluster.restart(1);
+    check_delay(&cluster, 3).await;
 }

@@ -22,6 +22,9 @@ pub const SKEW_MS: u64 = 2_000;
 /// How long a jump must last before it is believed.
 const PROBATION_MS: u64 = 5 * 60_000;
 
+/// The largest jump that is simply added to the delays of new scheduled records.
+const SMALL_JUMP_MS: u64 = 10_000;
+
 /// The longest downtime that is believed at once.
 pub const DOWNTIME_MS: i64 = 10 * 60_000;
 
@@ -40,6 +43,8 @@ pub struct Clock {
     trusted: i64,
     /// At least two clocks have agreed on `trusted`.
     is_confirmed: bool,
+    /// The offset by the time that the last incarnation saved.
+    saved: Option<i64>,
     peers: Vec<i64>,
     expects_peers: bool,
     /// The offset after a jump, and the monotonic time of the jump.
@@ -57,6 +62,7 @@ impl Clock {
         Clock {
             trusted: saved.map_or(own, |it| it.max(own)),
             is_confirmed: false,
+            saved,
             peers: Vec::new(),
             expects_peers: true,
             jump: None,
@@ -85,7 +91,11 @@ impl Clock {
         let expiry = earliest.min(own).min(limit);
         let time = |offset: i64| offset.saturating_add_unsigned(mono_ms).max(0);
         let before = |offset| time(latest).abs_diff(time(offset));
-        let doubt = Doubt { earliest_ms: before(earliest), expiry_ms: before(expiry) };
+        let doubt = Doubt {
+            earliest_ms: before(earliest),
+            expiry_ms: before(expiry),
+            short_delay_ms: self.short_delay_ms(mono_ms, own),
+        };
         Now { mono_ms, wall_ms: time(latest), doubt }
     }
 
@@ -98,6 +108,24 @@ impl Clock {
     /// Whether at least two clocks have agreed on the trusted time.
     pub fn is_confirmed(&self) -> bool {
         self.is_confirmed
+    }
+
+    /// Records are stamped by the later time and delivered by the earlier one, which would add a
+    /// jump to each new delay. So delays below the result count from the earlier time. They end
+    /// early if the broker switches to the later time meanwhile, which is why they must be short.
+    fn short_delay_ms(&self, mono_ms: u64, own: i64) -> u64 {
+        let Some((to, since_ms)) = self.jump else { return 0 };
+        if to != own || to.abs_diff(self.trusted) <= SMALL_JUMP_MS {
+            0
+        } else if to > self.trusted {
+            // A longer delay ends when the later time is believed.
+            (since_ms + PROBATION_MS).saturating_sub(mono_ms)
+        } else if self.saved == Some(self.trusted) {
+            // No running clock has shown the later time.
+            u64::MAX
+        } else {
+            PROBATION_MS
+        }
     }
 
     /// The lowest and the highest offset that may be right.

@@ -35,6 +35,12 @@ impl Broker {
         let now = self.clock.read(self.mono_ms, true_ms.saturating_add(own));
         [now.expiry_ms(), now.earliest_ms(), now.wall_ms].map(|it| it - true_ms)
     }
+
+    /// The time from which a delay counts.
+    fn delay_start(&mut self, own: i64, delay_ms: u64) -> i64 {
+        let true_ms = START_MS + self.mono_ms.cast_signed();
+        self.clock.read(self.mono_ms, true_ms + own).delay_start_ms(|| delay_ms) - true_ms
+    }
 }
 
 #[test]
@@ -87,6 +93,37 @@ fn late_heartbeats_do_not_move_timestamps_back() {
     broker.after(1, 0, &[0, 0]);
     assert_eq!(broker.after(9_000, 0, &[-9_000, -9_000]), [-9_000, -9_000, 0]);
     assert_eq!(broker.clock.error_ms(), 0);
+}
+
+#[test]
+fn delays_keep_their_length_after_a_sleep_and_after_a_restart_with_a_corrected_clock() {
+    for delay_ms in [2_000, PROBATION_MS - 60_001, PROBATION_MS - 60_000, HOUR_MS] {
+        for mut broker in [Broker::single(-WEEK, None), Broker::single(0, Some(WEEK))] {
+            broker.after(1, 0, &[]);
+            broker.after(60_000, 0, &[]);
+            let start = broker.delay_start(0, delay_ms);
+            let [_, delivery, _] = broker.after(delay_ms, 0, &[]);
+            assert_eq!(delivery, start, "a delay of {delay_ms} ms");
+        }
+    }
+}
+
+#[test]
+fn jump_back_cannot_shorten_a_long_delay() {
+    let mut broker = Broker::single(0, Some(-1));
+    broker.after(1, -WEEK, &[]);
+    assert_eq!(broker.delay_start(-WEEK, 2_000), -WEEK);
+    assert_eq!(broker.delay_start(-WEEK, PROBATION_MS), 0);
+}
+
+#[test]
+fn outvoted_clock_and_late_heartbeats_shorten_no_delay() {
+    for (own, peers) in [(-WEEK, [0, 0]), (0, [-60_000, -60_000])] {
+        let mut broker = Broker::member(0);
+        broker.after(1, 0, &[0, 0]);
+        broker.after(1, own, &peers);
+        assert_eq!(broker.delay_start(own, 2_000), 0);
+    }
 }
 
 proptest! {

@@ -23,12 +23,20 @@ pub struct Now {
 pub struct Doubt {
     pub(crate) earliest_ms: u64,
     pub(crate) expiry_ms: u64,
+    /// Delays below this count from the earliest time.
+    pub(crate) short_delay_ms: u64,
 }
 
 impl Now {
     /// The earliest that the time can be: for deciding that something is due.
     pub fn earliest_ms(self) -> i64 {
         self.wall_ms.saturating_sub_unsigned(self.doubt.earliest_ms)
+    }
+
+    /// The time from which a delay counts. `delay_ms` is called only after a jump of the clock.
+    pub fn delay_start_ms(self, delay_ms: impl FnOnce() -> u64) -> i64 {
+        let is_short = self.doubt.short_delay_ms > 0 && delay_ms() < self.doubt.short_delay_ms;
+        if is_short { self.earliest_ms() } else { self.wall_ms }
     }
 
     /// The time for deciding that data is old enough to delete. At most [`Now::earliest_ms`].

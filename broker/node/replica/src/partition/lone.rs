@@ -7,6 +7,7 @@ use synod_cluster::config::Config;
 use synod_cluster::kafka_config::{ConfigView, StaticConfigs, TopicConfig};
 use synod_cluster::metadata::{BrokerId, MetadataImage, TopicImage};
 use synod_cluster::reply::Reply;
+use synod_cluster::state_log::Now;
 use synod_log::batch::Batch;
 use synod_log::{JournalRecord, Log, LogConfig, MemoryStorage, Storage};
 use synod_paxos::{Durable, ReplicaConfig, ReplicaSet};
@@ -118,7 +119,8 @@ impl Harness {
         let slot = PendingAppend::slots(1, reply, Arc::new(())).next().expect("one");
         let mut run = vec![Produced { item, acks, slot }];
         while !run.is_empty() {
-            run = self.partition.append(run, 5, &mut self.effects).expect("log");
+            let now = Now { wall_ms: 5, ..Now::default() };
+            run = self.partition.append(run, now, &mut self.effects).expect("log");
             self.change();
         }
         answer

@@ -109,7 +109,7 @@ impl Shard {
                 None => batches.for_each(|it| it.slot.fill(Err(AppendError::NotHosted))),
                 Some(partition) if partition.is_taking_over() => rest.extend(batches),
                 Some(partition) => {
-                    rest.extend(partition.append(batches, now.wall_ms, &mut self.effects)?);
+                    rest.extend(partition.append(batches, now, &mut self.effects)?);
                 }
             }
         }

@@ -6,6 +6,7 @@ use std::sync::{Arc, mpsc};
 
 use bytes::Bytes;
 use synod_cluster::reply::Reply;
+use synod_cluster::state_log::Now;
 use synod_log::batch::Batch;
 use synod_log::data_dir::{ClusterClaim, DataDir};
 use synod_log::identity::ClusterId;
@@ -189,7 +190,10 @@ impl Node {
         let mut rest = run;
         while !rest.is_empty() {
             let run = std::mem::take(&mut rest);
-            self.with(|partition, effects| rest = partition.append(run, 5, effects).expect("log"));
+            let now = Now { wall_ms: 5, ..Now::default() };
+            self.with(|partition, effects| {
+                rest = partition.append(run, now, effects).expect("log")
+            });
             self.change();
         }
         answers

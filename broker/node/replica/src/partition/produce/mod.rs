@@ -24,6 +24,7 @@ use synod_cluster::kafka_config::TopicConfig;
 use synod_cluster::limits::REPLICA_MESSAGE_SIZE;
 use synod_cluster::metadata::named;
 use synod_cluster::planted::{PlantedBug, is_planted};
+use synod_cluster::state_log::Now;
 use synod_log::LogError;
 use synod_log::batch::Batch;
 use synod_log::producers::{ProducerBatch, ProducerCheck};
@@ -49,7 +50,7 @@ impl Partition {
     pub fn append(
         &mut self,
         run: impl IntoIterator<Item = Produced>,
-        now_ms: i64,
+        now: Now,
         effects: &mut Effects,
     ) -> Result<Vec<Produced>, PartitionError> {
         let mut written = Written::new();
@@ -69,7 +70,7 @@ impl Partition {
                 break;
             }
             size += produced.item.batch.size();
-            self.append_one(produced, now_ms, &mut written)?;
+            self.append_one(produced, now, &mut written)?;
             if size >= REPLICA_MESSAGE_SIZE {
                 size = 0;
                 self.propose_written(std::mem::take(&mut written), effects)?;
@@ -93,7 +94,7 @@ impl Partition {
     fn append_one(
         &mut self,
         produced: Produced,
-        now_ms: i64,
+        now: Now,
         written: &mut Written,
     ) -> Result<(), PartitionError> {
         let Produced { item, acks, slot } = produced;
@@ -101,7 +102,7 @@ impl Partition {
         let config = self.view.config();
         let verdict = self.check_leads(acks).and_then(|()| self.admission(&config).check(&item));
         let outcome = match verdict {
-            Ok(Verdict::Append) => self.write_item(item, &config, now_ms, written)?,
+            Ok(Verdict::Append) => self.write_item(item, &config, now, written)?,
             Ok(Verdict::Repeated(stored)) => Ok(stored),
             Err(error) => Err(error),
         };
@@ -130,7 +131,7 @@ impl Partition {
         &mut self,
         item: AppendItem,
         config: &TopicConfig,
-        now_ms: i64,
+        now: Now,
         written: &mut Written,
     ) -> Result<Result<Stored, AppendError>, PartitionError> {
         if !self.admission(config).admit_scheduled(item.batch.header()) {
@@ -139,6 +140,10 @@ impl Partition {
         if !self.producer_limit.admit(self.key, &self.log, item.batch.header()) {
             return Ok(Err(AppendError::TooManyProducers));
         }
+        let now_ms = match config.schedule_target {
+            Some(_) => now.delay_start_ms(|| schedule_headers::longest_delay_ms(&item.batch)),
+            None => now.wall_ms,
+        };
         let (mut batch, log_append_time) = (item.batch, item.log_append_time.then_some(now_ms));
         if item.log_append_time {
             batch.set_log_append_time(now_ms);

@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use synod_log::batch::Batch;
+use synod_wire::batch::BatchHeader;
 use synod_wire::schedule::{
     DELAY, DELIVER_AT, SCHEDULE_ID, parse_any_delay, parse_any_time, parse_delay, parse_time,
 };
@@ -14,6 +16,9 @@ const UNIX_SECONDS: Range<i64> = 1_000_000_000..100_000_000_000;
 
 /// The latest due time that the index can hold.
 const MAX_DUE_MS: i64 = 1 << 54;
+
+/// The most bytes that [`longest_delay_ms`] decompresses, because it runs on a shard's thread.
+const INSPECTED_SIZE: usize = 2 << 20;
 
 /// The values of a record's scheduling headers. Of repeated headers the last one counts.
 #[derive(Clone, Copy, Debug, Default)]
@@ -91,6 +96,20 @@ impl<'a> ScheduleHeaders<'a> {
             _ => Ok(()),
         }
     }
+}
+
+/// The longest delay in a valid batch; `u64::MAX` if the batch is too large to inspect.
+pub(super) fn longest_delay_ms(batch: &Batch) -> u64 {
+    let records = BatchHeader::from(batch.header()).records(batch.body().clone(), INSPECTED_SIZE);
+    let Ok(mut records) = records else { return u64::MAX };
+    let mut longest_ms = 0;
+    for _ in 0..batch.header().record_count() {
+        let mut headers = ScheduleHeaders::default();
+        records.next_encoded(|name, value| headers.add(name, value));
+        let delay_ms = headers.delay.and_then(|value| parse(value, parse_any_delay));
+        longest_ms = longest_ms.max(delay_ms.unwrap_or(0));
+    }
+    longest_ms.unsigned_abs()
 }
 
 fn parse(value: &[u8], parse_text: fn(&str) -> Option<i64>) -> Option<i64> {
