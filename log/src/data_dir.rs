@@ -22,6 +22,7 @@ mod claim;
 mod meta;
 mod node_identity;
 mod purge;
+mod reserve;
 mod sheet;
 mod starts;
 #[cfg(test)]
@@ -35,6 +36,7 @@ use std::sync::Arc;
 pub use self::claim::ClaimedDir;
 use self::claim::directory_of;
 use self::meta::{Meta, MetaError};
+pub use self::reserve::{SpacePriority, SpaceReserve};
 pub use self::starts::Starts;
 use crate::error::LockError;
 use crate::file_names::join;
@@ -192,6 +194,7 @@ pub struct DataDir {
     is_new: bool,
     suspect: Option<String>,
     starts: Arc<Starts>,
+    reserve: Arc<SpaceReserve>,
     _lock: Box<dyn Lock>,
 }
 
@@ -231,7 +234,8 @@ impl DataDir {
         // An earlier process may have ended before a partition's name was durable.
         storage.sync_dir(&path.join(PARTITIONS)).map_err(fail)?;
         let suspect = read_suspect(&*storage, &path).map_err(fail)?;
-        Ok(Self { storage, path, identity, is_new, suspect, starts, _lock: lock })
+        let reserve = Arc::new(SpaceReserve::new(storage.clone(), path.clone()));
+        Ok(Self { storage, path, identity, is_new, suspect, starts, reserve, _lock: lock })
     }
 
     /// The cluster and node that own the directory.
@@ -383,6 +387,12 @@ impl DataDir {
             self.storage.rename(&path, &renamed)?;
         }
         self.storage.sync_dir(&self.path.join(PARTITIONS))
+    }
+
+    /// The disk space that is reserved for the metadata and the internal topics.
+    #[must_use]
+    pub fn reserve(&self) -> &Arc<SpaceReserve> {
+        &self.reserve
     }
 
     /// Bytes that are free on the device.

@@ -155,6 +155,11 @@ impl Storage for OsStorage {
         let device = rustix::fs::statvfs(path)?;
         Ok(device.f_bavail.saturating_mul(device.f_frsize))
     }
+
+    fn total_size(&self, path: &Path) -> Option<u64> {
+        let device = rustix::fs::statvfs(path).ok()?;
+        Some(device.f_blocks.saturating_mul(device.f_frsize)).filter(|size| *size > 0)
+    }
 }
 
 /// `None` if the entry was removed since its directory was read.

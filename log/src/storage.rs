@@ -161,6 +161,11 @@ pub trait Storage: fmt::Debug + Send + Sync {
     /// # Errors
     /// Any IO error.
     fn free_size(&self, path: &Path) -> io::Result<u64>;
+
+    /// The size in bytes of the device that holds `path`, if it is known.
+    fn total_size(&self, _path: &Path) -> Option<u64> {
+        None
+    }
 }
 
 /// One open file.

@@ -30,6 +30,7 @@ mod outage;
 mod power_cut;
 mod probe;
 mod redirects;
+mod reserve;
 mod schedules;
 pub(crate) mod scrape;
 mod soak;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use synod_log::data_dir::SpacePriority;
 use synod_node::limits::REOPEN_FREE_SIZE;
 use tokio::spawn;
 use tokio::task::spawn_blocking;
@@ -52,7 +53,8 @@ async fn measure_space(broker: Arc<Broker>) {
     loop {
         let config = broker.config().clone();
         if let Ok(Some(space)) = spawn_blocking(move || DiskSpace::of(&config.data_dir)).await {
-            let is_full = space.total_size > 0 && space.free_size < REOPEN_FREE_SIZE;
+            let needed = SpacePriority::Records.reserved_size(space.total_size) + REOPEN_FREE_SIZE;
+            let is_full = space.total_size > 0 && space.free_size < needed;
             let is_full = is_full || broker.is_out_of_resources();
             let mut status = broker.watchdog().status();
             (status.free_size, status.total_size) = (space.free_size, space.total_size);

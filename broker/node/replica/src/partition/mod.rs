@@ -59,6 +59,7 @@ pub use status::ReplicaStatus;
 use synod_cluster::limits::PROBE_TICKS;
 use synod_cluster::metadata::{BrokerId, named};
 use synod_cluster::planted::{PlantedBug, is_planted};
+use synod_log::data_dir::SpaceReserve;
 use synod_log::journal::{self, PartitionDurable, PersistedPromise};
 use synod_log::key::PartitionKey;
 use synod_log::{LazyLog, ProducerState};
@@ -113,6 +114,10 @@ pub struct Partition {
     own_start: u64,
     /// The last append ran out of disk space or file descriptors.
     is_short: bool,
+    /// `None` for the metadata log, which may use all of the disk.
+    space_reserve: Option<Arc<SpaceReserve>>,
+    /// It belongs to an internal topic.
+    is_internal: bool,
     /// Number of syncs and maintenance jobs in flight on other threads.
     jobs_out: usize,
     ended: Option<EndReason>,
@@ -167,6 +172,8 @@ impl Partition {
             producer_limit: ProducerLimit::default(),
             own_start: 0,
             is_short: false,
+            space_reserve: None,
+            is_internal: false,
             jobs_out: 0,
             ended: None,
             corrupt: Vec::new(),

@@ -17,6 +17,8 @@ const SCANNED_PER_STEP: usize = 4;
 /// Due times of the periodic tasks (monotonic), and the remaining steps of the current check.
 #[derive(Debug, Default)]
 pub(super) struct Checks {
+    /// How many checks have begun.
+    pub(super) count: u64,
     steps: VecDeque<Step>,
     retention_due_ms: u64,
     /// `None` before the first check.
@@ -53,6 +55,8 @@ impl Shard {
         if self.checks.has_more() {
             return Ok(());
         }
+        self.checks.count += 1;
+        self.data_dir.reserve().expire();
         self.reopen_ended();
         self.delete_again();
         let retain = now.mono_ms >= self.checks.retention_due_ms;

@@ -13,7 +13,8 @@ impl Shard {
         let short = self.partitions.active_mut().filter(|it| it.is_short());
         let short: Vec<_> = short.chain(metadata.map(Control::partition_mut)).collect();
         if !short.is_empty() && super::reopen::has_space(&self.data_dir) {
-            short.into_iter().for_each(Partition::note_space);
+            let relieved = short.into_iter().filter(|partition| partition.has_spare_space());
+            relieved.for_each(Partition::note_space);
         }
         let open = self.control.iter().map(Control::partition).chain(self.partitions.active());
         let open = open.filter_map(|partition| Some((partition.key(), partition.fault()?)));

@@ -377,8 +377,7 @@ impl Shard {
         let config = self.configs.topic.get(&image, topic);
         let metrics = self.metrics.topic(topic);
         let shard = self.place.shard;
-        let view = PartitionView::new(key, shard, log.view(), config.clone(), metrics);
-        let view = Arc::new(view);
+        let view = Arc::new(PartitionView::new(key, shard, log.view(), config.clone(), metrics));
         self.reconciler.pasts.remove(&key);
         if self.reconciler.waiting.remove(&key) {
             tracing::info!(partition = %named(key), "opened the partition after retrying");
@@ -388,6 +387,7 @@ impl Shard {
         let mut partition = Partition::new(key, log, replica, view.clone(), marks);
         partition.configure(config, &self.configs.broker);
         partition.limit_producers(&self.producer_budget);
+        partition.limit_space(self.data_dir.reserve(), &topic.name);
         partition.set_may_be_in_wal(self.wal.holds(key));
         self.attachments.follow(&view);
         self.partitions.insert(partition);

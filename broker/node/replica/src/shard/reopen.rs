@@ -2,11 +2,15 @@
 
 use synod_cluster::limits::REOPEN_FREE_SIZE;
 use synod_cluster::metadata::TopicId;
-use synod_log::data_dir::DataDir;
+use synod_log::data_dir::{DataDir, SpacePriority};
 use synod_log::key::PartitionKey;
 
 use super::{Shard, Work};
 use crate::partition::{Copies, EndReason, Ended, Past};
+
+/// While only reserved space is free, a replica is reopened at one check in this many. It can then
+/// delete records, but a follower stops again at its next append.
+const RESERVE_RETRY_CHECKS: u64 = 30;
 
 impl Shard {
     /// Closes and reopens stopped replicas once they have no I/O in flight. Those that ran out of a
@@ -37,7 +41,12 @@ impl Shard {
             let reopening = control.poll_reopening(|| has_space(&self.data_dir));
             self.outputs.work.extend(reopening.map(|it| Work::OpenMetadata(Box::new(it))));
         }
-        if !self.reconciler.waiting.is_empty() && has_space(&self.data_dir) {
+        if self.reconciler.waiting.is_empty() || !has_space(&self.data_dir) {
+            return;
+        }
+        if self.checks.count.is_multiple_of(RESERVE_RETRY_CHECKS)
+            || self.data_dir.reserve().admits(SpacePriority::Replication, REOPEN_FREE_SIZE)
+        {
             for key in self.reconciler.waiting.clone() {
                 self.reopen(key);
             }

@@ -2,6 +2,7 @@
 
 pub(super) mod change;
 pub mod open;
+mod space;
 pub(super) mod storing;
 pub(super) mod writes;
 

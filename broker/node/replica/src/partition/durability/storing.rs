@@ -93,7 +93,7 @@ impl Partition {
             let Some(write) = self.durability.writes.start_next() else { return Ok(()) };
             match write {
                 Write::Promise(promise) => self.write_promise(promise, effects),
-                Write::Append { end, batches } => match self.log.append(&batches) {
+                Write::Append { end, batches } => match self.append_to_log(&batches) {
                     Ok(()) => assert_eq!(self.log.end(), end, "core and log agree"),
                     Err(error) => self.end_if_short(error)?,
                 },
@@ -148,6 +148,9 @@ impl Partition {
     /// Writes one piece of the next batch to be appended. Returns false while more than one piece
     /// remains.
     pub(crate) fn stage(&mut self, batch: &Batch) -> Result<bool, PartitionError> {
+        if !self.has_space_for(std::slice::from_ref(batch)) {
+            return Ok(true);
+        }
         match self.log.stage(batch, piece_size(self.replica.config().message_size)) {
             // The append will hit the same error and report it.
             Err(LogError::Shortage { .. } | LogError::Faulty(_)) => Ok(true),

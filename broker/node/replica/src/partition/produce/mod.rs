@@ -213,7 +213,7 @@ impl Partition {
             base_offset,
             if keeps_epoch { batch.leader_epoch() } else { leader_epoch(ballot) },
         );
-        match self.log.append(std::slice::from_ref(&batch)) {
+        match self.append_to_log(std::slice::from_ref(&batch)) {
             Ok(()) => self.note_exhaustion(None),
             Err(error @ LogError::Shortage { .. }) => {
                 self.note_exhaustion(Some(&error));

@@ -1,0 +1,80 @@
+//! Producers fill the disks, but not the space that is reserved for metadata and internal topics.
+
+use std::fs;
+
+use kafka_protocol::ResponseError::KafkaStorageError;
+use synod_server::metrics::DiskSpace;
+
+use super::cluster::{TestCluster, WAIT_TIMEOUT};
+use super::full_disk::SmallDisk;
+use super::scrape::{has_said, until};
+use crate::support::batch::Batch;
+use crate::support::wire::{Connection, produce_request};
+
+const MIB: usize = 1 << 20;
+
+/// Sends a large record to each broker, and returns the error codes.
+fn produce(cluster: &TestCluster) -> Vec<i16> {
+    let batch = Batch::of(&[&"x".repeat(MIB / 4)]).encode();
+    let request = produce_request("t", 0, -1, batch).with_timeout_ms(2000);
+    let send = |node| {
+        let response = Connection::open(&cluster.kafka(node).to_string()).try_call(9, &request);
+        Some(response.ok()?.responses[0].partition_responses[0].error_code)
+    };
+    cluster.nodes().filter_map(send).collect()
+}
+
+fn free_size(cluster: &TestCluster, node: u32) -> usize {
+    DiskSpace::of(&cluster.data_dir(node)).expect("a file system").free_size as usize
+}
+
+/// Its fields are dropped in order, so the brokers end before their file systems.
+struct SmallCluster {
+    cluster: TestCluster,
+    _disks: Vec<SmallDisk>,
+    _directory: tempfile::TempDir,
+}
+
+async fn start(nodes: &[u32]) -> SmallCluster {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let mut cluster = TestCluster::prepare(directory.path(), nodes.len() as u32, &[]).await;
+    let mount = |node| SmallDisk::mount_sized(cluster.data_dir(node), 64 * MIB);
+    let disks = cluster.nodes().map(mount).collect();
+    cluster.start_all(WAIT_TIMEOUT).expect("a cluster");
+    cluster.create_on("t", nodes).await;
+    SmallCluster { cluster, _disks: disks, _directory: directory }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "root: mounts small file systems"]
+async fn full_cluster_serves_a_new_group_changes_metadata_and_frees_space() {
+    for nodes in [&[1][..], &[1, 2, 3]] {
+        let SmallCluster { cluster, .. } = &start(nodes).await;
+        until("full disks", || produce(cluster).contains(&KafkaStorageError.code())).await;
+        assert!(cluster.nodes().all(|node| free_size(cluster, node) > 8 * MIB));
+        for offset in 0..2 {
+            let printed = cluster.run("consume t --group new --count 1 --format <%o>");
+            assert!(printed.contains(&format!("<{offset}>")));
+        }
+        cluster.run("topic create other");
+        cluster.run("topic trim t --offset end");
+        until("free space", || cluster.nodes().all(|node| free_size(cluster, node) > 32 * MIB))
+            .await;
+        until("an append", || produce(cluster).contains(&0)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "root: mounts small file systems"]
+async fn full_follower_keeps_its_reserve_and_frees_space_after_a_trim() {
+    let SmallCluster { cluster, .. } = &start(&[1, 2, 3]).await;
+    fs::write(cluster.data_dir(3).join("ballast"), vec![0; 24 * MIB]).expect("free space");
+    until("the follower stops", || {
+        produce(cluster);
+        has_said(cluster, 3, &["the replica is offline"])
+    })
+    .await;
+    assert!(free_size(cluster, 3) > 4 * MIB);
+    cluster.run("topic trim t --offset end");
+    until("free space", || free_size(cluster, 3) > 24 * MIB).await;
+}
