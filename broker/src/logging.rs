@@ -9,6 +9,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 
 use synod_server::AUDIT;
+use synod_server::output::{self, Stream};
 use tracing_subscriber::filter::{FilterExt, LevelFilter, Targets};
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use tracing_subscriber::prelude::*;
@@ -38,6 +39,15 @@ pub enum LoggingError {
     Started,
 }
 
+/// Leaves the writing of stdout and stderr to their own threads. The caller must call
+/// [`output::flush`] before the process ends.
+pub(crate) fn start_threads() -> io::Result<()> {
+    Stream::Stdout.start(io::stdout())?;
+    Stream::Stderr.start(io::stderr())?;
+    output::capture_panics();
+    Ok(())
+}
+
 /// Sends events to stderr from now on, for the whole process.
 ///
 /// `filter`, the value of `SYNOD_LOG`, gives levels per module and wins over `logging.level`.
@@ -53,13 +63,15 @@ pub fn start(config: &Config, filter: Option<&str>) -> Result<(), LoggingError> 
         filter: text.to_owned(),
         reason: error.to_string(),
     })?;
-    let stderr = || (BoxMakeWriter::new(io::stderr), io::stderr().is_terminal());
+    let stderr = || (BoxMakeWriter::new(|| Stream::Stderr), io::stderr().is_terminal());
     let audit_log = match &audit.file {
         None => stderr(),
-        Some(path) => match OpenOptions::new().create(true).append(true).mode(0o600).open(path) {
-            Ok(file) => (BoxMakeWriter::new(file), false),
-            Err(error) => return Err(LoggingError::Audit(path.clone(), error)),
-        },
+        Some(path) => {
+            let file = OpenOptions::new().create(true).append(true).mode(0o600).open(path);
+            let started = file.and_then(|file| Stream::Audit.start(file));
+            started.map_err(|error| LoggingError::Audit(path.clone(), error))?;
+            (BoxMakeWriter::new(|| Stream::Audit), false)
+        }
     };
     let audited = |level| Targets::new().with_target(AUDIT, level);
     let all_else = audited(LevelFilter::OFF).with_default(LevelFilter::TRACE);

@@ -25,6 +25,7 @@ pub mod metrics;
 mod net;
 mod node_identity;
 mod open_connections;
+pub mod output;
 mod peers;
 mod random;
 mod redirects;

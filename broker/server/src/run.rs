@@ -74,6 +74,7 @@ use crate::limits::{
     BLOCKING_THREADS, CONTROLLER_INBOX, SHARD_INBOX, START_TIMEOUT, STOP_TIMEOUT, WAITING_WARNING,
 };
 use crate::node_identity::sole_membership;
+use crate::output::Stream;
 use crate::peers::{ControlLinks, Inbound, Peers, Received};
 
 /// The line of Kafka's log that Testcontainers waits for.
@@ -429,7 +430,6 @@ impl Server {
     }
 
     fn say_ready(&self, kafka: &[Bound], other_ports: &str) {
-        use std::io::Write;
         let data_dir = &*self.broker.config().data_dir;
         let named = kafka.iter().map(|it| format!("{}://{}", it.listener.config.name, it.address));
         let named = match self.broker.config().listeners.is_empty() {
@@ -446,9 +446,7 @@ impl Server {
             std::path::absolute(data_dir).as_deref().unwrap_or(data_dir).display()
         );
         let kafka_line = if self.broker.config().kafka_environment { KAFKA_READY } else { "" };
-        let mut stdout = std::io::stdout().lock();
-        // Ignore errors: the broker must serve clients even if stdout is closed.
-        let _ = write!(stdout, "{line}{kafka_line}").and_then(|()| stdout.flush());
+        Stream::Stdout.print(format!("{line}{kafka_line}"));
         tracing::info!("{}", line.trim_end());
     }
 

@@ -4,6 +4,8 @@ use std::fmt;
 use std::io::{ErrorKind, IsTerminal, Write};
 use std::process::ExitCode;
 
+use synod_server::output::Stream;
+
 /// Writes a command's whole result to stdout.
 ///
 /// A reader that has seen enough (`| head`) is no failure; anything else that stops the text is.
@@ -24,14 +26,14 @@ pub(super) fn has_colours() -> bool {
 
 /// Tells why the operation failed.
 pub(super) fn fail(reason: fmt::Arguments<'_>) -> ExitCode {
-    eprintln!("synod: {reason}");
+    Stream::Stderr.print(format!("synod: {reason}\n"));
     ExitCode::FAILURE
 }
 
 /// Tells each thing that is wrong with what the user wrote, one line each.
 pub(super) fn refuse_all<T: fmt::Display>(problems: &[T]) -> ExitCode {
     for problem in problems {
-        eprintln!("synod: {problem}");
+        Stream::Stderr.print(format!("synod: {problem}\n"));
     }
     ExitCode::from(super::EXIT_USAGE)
 }

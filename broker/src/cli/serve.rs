@@ -102,12 +102,21 @@ fn parse_set(text: &str) -> Result<(String, String), String> {
 
 impl ServeArgs {
     pub(super) fn run(self) -> ExitCode {
+        let code = self.serve();
+        synod_server::output::flush();
+        code
+    }
+
+    fn serve(self) -> ExitCode {
         let loaded = match self.flags.load() {
             Ok(loaded) => loaded,
             Err(problems) => return output::refuse_all(&problems),
         };
         if let Some(reason) = unusable_kafka_files(&loaded) {
             return output::refuse_all(&[reason]);
+        }
+        if let Err(error) = logging::start_threads() {
+            return output::fail(format_args!("{}", ServeError::Thread(error)));
         }
         let filter = std::env::var("SYNOD_LOG").ok();
         if let Err(error) = logging::start(&loaded.config, filter.as_deref()) {

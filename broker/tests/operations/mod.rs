@@ -14,4 +14,5 @@ pub(crate) mod http;
 mod kafka_config;
 mod kubernetes;
 mod lag;
+mod logging;
 mod machines;

@@ -113,8 +113,9 @@ async fn the_audit_log_has_a_line_for_each_decision_and_no_secret() {
     log_in(&mut bob, "bob", PASSWORD);
     let create = |name| bob.call(7, &new_topic_request(name, 1, &[])).topics[0].error_code;
     assert_eq!(["bob.a", "other"].map(create), [0, 29]);
-    until("both failures", async || {
-        site.read("audit").matches("authentication failed").count() == 2
+    until("both failures and the denial", async || {
+        let log = site.read("audit");
+        log.matches("authentication failed").count() == 2 && log.contains(r#""resource":"other""#)
     })
     .await;
     let log = site.read("audit");

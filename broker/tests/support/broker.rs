@@ -262,7 +262,7 @@ impl Broker {
         kib * 1024
     }
 
-    /// What the broker wrote to standard error so far.
+    /// What the broker has logged to standard error so far, including the lines in its queue.
     pub(crate) fn stderr(&self) -> String {
         self.process().stderr()
     }
@@ -339,7 +339,20 @@ impl Process {
         Pid::from_child(&self.child)
     }
 
+    /// Whether a thread that writes a log has work. Queuing a line makes it runnable at once.
+    fn is_logging(&self) -> bool {
+        let threads = fs::read_dir(format!("/proc/{}/task", self.child.id()));
+        threads.into_iter().flatten().flatten().any(|thread| {
+            let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
+            stat.contains("(log-") && (stat.contains(") R ") || stat.contains(") D "))
+        })
+    }
+
     fn stderr(&self) -> String {
+        let deadline = Instant::now() + STOP_TIMEOUT;
+        while self.is_logging() && Instant::now() < deadline {
+            thread::sleep(Duration::from_millis(1));
+        }
         String::from_utf8_lossy(&fs::read(&self.stderr).unwrap_or_default()).into_owned()
     }
 

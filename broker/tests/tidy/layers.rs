@@ -119,7 +119,7 @@ const MODULES: &[(&str, &[&str])] = &[
     (
         "broker/server/src/",
         &[
-            "clock",
+            "clock output",
             "limits metrics node_identity random timeline",
             "fetch_sessions health memory share_sessions",
             "handles net",

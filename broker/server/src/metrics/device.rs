@@ -1,9 +1,10 @@
-//! Disk space and clock metrics.
+//! Disk space, clock and logging metrics.
 
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::encode::{Encoder, Kind};
+use crate::output::Stream;
 
 /// The file system that holds the data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,4 +40,13 @@ pub(super) fn clock(out: &mut Encoder) {
     let help = "How far the broker's clock is ahead of the time that the broker trusts.";
     let offset = crate::clock::error_ms() as f64 / 1000.0;
     out.single("synod_clock_offset_seconds", Kind::Gauge, help, offset);
+}
+
+pub(super) fn logging(out: &mut Encoder) {
+    let help = "Lines that were dropped because stderr was blocked or failing.";
+    let count = Stream::Stderr.dropped_count();
+    out.single("synod_stderr_dropped_lines_total", Kind::Counter, help, count);
+    let help = "Lines that were dropped because audit.file was blocked or failing.";
+    let count = Stream::Audit.dropped_count();
+    out.single("synod_audit_dropped_lines_total", Kind::Counter, help, count);
 }

@@ -46,6 +46,7 @@ impl Metrics {
         out.histogram("", &self.long_turns);
         process(&mut out, &Process::read());
         device::clock(&mut out);
+        device::logging(&mut out);
         if let Some(snapshot) = snapshot {
             omitted.write(&mut out);
             memory(&mut out, &snapshot);

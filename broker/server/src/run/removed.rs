@@ -13,6 +13,7 @@ use super::ServeError;
 use super::listeners::start_http;
 use crate::http::{Health, Readiness};
 use crate::metrics::Metrics;
+use crate::output::{self, Stream};
 use crate::security::Security;
 
 /// Set by a removed broker for the program that replaces it in its process.
@@ -22,13 +23,15 @@ const REMOVED: &str = "_SYNOD_REMOVED";
 /// forever. To stay [`idle`], the process executes its command line again instead, which ends the
 /// broker's threads and closes its sockets and files just as an exit does.
 pub(super) fn end(broker: BrokerId, config: &Config) -> ! {
-    eprintln!("synod: {}", AdminError::released(broker));
+    Stream::Stderr.print(format!("synod: {}\n", AdminError::released(broker)));
+    output::flush();
     if config.idle_after_decommission {
         let error = env::current_exe().map_or_else(
             |error| error,
             |program| Command::new(program).args(env::args_os().skip(1)).env(REMOVED, "1").exec(),
         );
-        eprintln!("synod: exiting despite idle_after_decommission: {error}");
+        Stream::Stderr.print(format!("synod: exiting despite idle_after_decommission: {error}\n"));
+        output::flush();
     }
     process::exit(0)
 }

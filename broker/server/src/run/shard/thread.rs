@@ -18,6 +18,7 @@ use super::event_loop::{EventLoop, EventLoopParts};
 use crate::broker::Broker;
 use crate::clients::{self, Accepted};
 use crate::limits::{LONG_TURN, SHARD_BLOCKING_THREADS};
+use crate::output::{self, Stream};
 use crate::peers::Introduced;
 use crate::run::storage::Storage;
 use crate::run::{removed, runtime};
@@ -174,6 +175,7 @@ fn die(storage: &Storage, reason: &str) -> ! {
 }
 
 fn end(reason: &str) -> ! {
-    eprintln!("synod: fatal error, exiting: {reason}");
+    Stream::Stderr.print(format!("synod: fatal error, exiting: {reason}\n"));
+    output::flush();
     std::process::exit(1)
 }
