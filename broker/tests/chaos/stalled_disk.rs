@@ -73,3 +73,16 @@ async fn stall_of_all_brokers_or_of_the_only_one_keeps_connections_and_liveness(
         assert!(is_acked(waiting));
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long"]
+async fn hung_shard_of_the_only_broker_fails_liveness_until_it_continues() {
+    let cluster = TestCluster::start_faulty(1, &[]).await;
+    cluster.create_on("t", &[1]).await;
+    let http = cluster.http(1).expect("it is ready");
+    cluster.inject(1, Fault::HungDisk);
+    let _waiting = send(&cluster, 1);
+    until("liveness fails", || liveness(http).contains("503 Service")).await;
+    cluster.repair(1);
+    until("liveness passes", || liveness(http).contains("200 OK")).await;
+}

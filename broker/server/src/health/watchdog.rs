@@ -70,6 +70,11 @@ impl Watchdog {
         waits.max().unwrap_or_default()
     }
 
+    /// For each shard, a value that changes while both the shard and the checks run.
+    pub(crate) fn last_ticks(&self) -> Vec<u32> {
+        self.shards.iter().map(|shard| shard.ticked.load(Relaxed)).collect()
+    }
+
     /// The status for the next heartbeats, without the time.
     pub(crate) fn status(&self) -> MutexGuard<'_, BrokerStatus> {
         lock(&self.status)

@@ -1,6 +1,9 @@
 //! Readiness state, set by the broker and read by health probes.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, RwLock};
+
+use super::Progress;
 
 /// What `/readyz` answers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +32,11 @@ pub trait Probe: Send + Sync + std::fmt::Debug {
     fn is_fenced(&self) -> bool {
         false
     }
+
+    /// The progress of its threads.
+    fn progress(&self) -> Progress {
+        Progress::default()
+    }
 }
 
 /// The shared readiness; clones speak of the same broker.
@@ -36,13 +44,18 @@ pub trait Probe: Send + Sync + std::fmt::Debug {
 pub struct Health {
     told: Arc<RwLock<Readiness>>,
     probe: Arc<OnceLock<Arc<dyn Probe>>>,
+    is_hung: Arc<AtomicBool>,
 }
 
 impl Health {
     /// A broker that is starting.
     pub fn new() -> Health {
         let starting = Readiness::Starting("opening the data directory".into());
-        Health { told: Arc::new(RwLock::new(starting)), probe: Arc::default() }
+        Health {
+            told: Arc::new(RwLock::new(starting)),
+            probe: Arc::default(),
+            is_hung: Arc::default(),
+        }
     }
 
     /// Says whom to ask while the broker is ready. Only the first call counts.
@@ -58,9 +71,23 @@ impl Health {
         }
     }
 
-    /// See [`Probe::is_fenced`].
-    pub(super) fn is_fenced(&self) -> bool {
-        self.probe.get().is_some_and(|probe| probe.is_fenced())
+    /// Why a supervisor should restart the broker, if it should.
+    pub(super) fn liveness_fault(&self) -> Option<&'static str> {
+        if self.probe.get().is_some_and(|probe| probe.is_fenced()) {
+            return Some("the disk is stalled");
+        }
+        self.is_hung.load(Ordering::Relaxed).then_some("a shard or the main thread is hung")
+    }
+
+    /// Empty during startup and shutdown, when shards do not tick.
+    pub(super) fn progress(&self) -> Progress {
+        let probe = self.probe.get().filter(|_| self.reported() != Readiness::Stopping);
+        probe.map(|probe| probe.progress()).unwrap_or_default()
+    }
+
+    /// Returns the previous value.
+    pub(super) fn replace_hung(&self, is_hung: bool) -> bool {
+        self.is_hung.swap(is_hung, Ordering::Relaxed)
     }
 
     /// What was last set, without examining the replicas.
@@ -71,7 +98,8 @@ impl Health {
     /// The present readiness.
     pub fn readiness(&self) -> Readiness {
         let told = self.reported();
-        match self.probe.get().and_then(|probe| probe.fault()) {
+        let fault = self.probe.get().and_then(|probe| probe.fault());
+        match fault.or_else(|| self.liveness_fault().map(String::from)) {
             Some(fault) if told == Readiness::Ready => Readiness::Impaired(fault),
             _ => told,
         }

@@ -7,6 +7,7 @@
 mod connection;
 mod console;
 mod health;
+mod liveness;
 mod routes;
 #[cfg(target_os = "linux")]
 mod systemd;
@@ -19,6 +20,7 @@ use std::thread::JoinHandle;
 use console::ConsoleSlot;
 pub use console::{Console, ConsoleResponse, CurrentImage, IsCutOff, MakeConsole};
 pub use health::{Health, Probe, Readiness};
+pub use liveness::Progress;
 use synod_node::config::HostPort;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
@@ -70,6 +72,7 @@ impl HttpServer {
         let (give, given) = std::sync::mpsc::sync_channel::<Runtime>(1);
         let thread = std::thread::Builder::new().name("http".into()).spawn(move || {
             if let Ok(runtime) = given.recv() {
+                runtime.spawn(liveness::watch(health.clone()));
                 #[cfg(target_os = "linux")]
                 runtime.spawn(systemd::report(health));
                 runtime.block_on(connection::serve(listener, services, security, stopped));

@@ -101,7 +101,7 @@ fn index() -> Response {
         "</h1>\n<ul>\n",
         "<li><a href=\"console/\">/console/</a>: the web console\n",
         "<li><a href=\"/metrics\">/metrics</a>: Prometheus metrics\n",
-        "<li><a href=\"/healthz\">/healthz</a>: 200 unless only this broker's disk is stalled\n",
+        "<li><a href=\"/healthz\">/healthz</a>: 200 unless this broker should be restarted\n",
         "<li><a href=\"/readyz\">/readyz</a>: 200 when ready, otherwise 503 with the reason\n",
         "</ul>\n",
     );
@@ -111,9 +111,9 @@ fn index() -> Response {
 
 fn healthz(health: &Health) -> Response {
     // This route needs no token, so it does not name the directory.
-    match health.is_fenced() {
-        true => response(StatusCode::SERVICE_UNAVAILABLE, None, "the disk is stalled\n"),
-        false => response(StatusCode::OK, None, "ok\n"),
+    match health.liveness_fault() {
+        Some(fault) => response(StatusCode::SERVICE_UNAVAILABLE, None, format!("{fault}\n")),
+        None => response(StatusCode::OK, None, "ok\n"),
     }
 }
 

@@ -22,16 +22,18 @@ pub(super) async fn report(health: Health) -> Option<()> {
     let (address, socket, began) = (address.ok()?, UnixDatagram::unbound().ok()?, Instant::now());
     socket.set_nonblocking(true).ok()?;
     loop {
-        let text = message(&health.reported(), health.is_fenced(), began.elapsed());
+        let text = message(&health.reported(), health.liveness_fault(), began.elapsed());
         // The next message repeats a lost one.
         let _ = socket.send_to_addr(text.as_bytes(), &address);
         tokio::time::sleep(INTERVAL).await;
     }
 }
 
-fn message(readiness: &Readiness, is_fenced: bool, age: Duration) -> String {
+fn message(readiness: &Readiness, fault: Option<&str>, age: Duration) -> String {
+    if let Some(fault) = fault {
+        return format!("STATUS={fault}");
+    }
     let (state, status) = match readiness {
-        _ if is_fenced => return "STATUS=the disk is stalled".into(),
         Readiness::Starting(it) if age < PEER_WAIT || it.starts_with("opening") => ("", &**it),
         Readiness::Starting(it) | Readiness::Impaired(it) | Readiness::Decommissioned(it) => {
             ("READY=1\n", &**it)
@@ -49,11 +51,11 @@ mod tests {
     #[test]
     fn only_local_work_delays_the_start_and_a_stalled_disk_trips_the_watchdog() {
         let is_ready = |text: &str, age| {
-            message(&Readiness::Starting(text.into()), false, age).contains("READY")
+            message(&Readiness::Starting(text.into()), None, age).contains("READY")
         };
         assert!(is_ready("waiting for broker 2", PEER_WAIT));
         assert!(!is_ready("waiting for broker 2", INTERVAL));
         assert!(!is_ready("opening partitions", PEER_WAIT));
-        assert!(!message(&Readiness::Ready, true, PEER_WAIT).contains("WATCHDOG"));
+        assert!(!message(&Readiness::Ready, Some("stalled"), PEER_WAIT).contains("WATCHDOG"));
     }
 }

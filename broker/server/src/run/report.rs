@@ -8,10 +8,13 @@ use synod_node::partition::ReplicaFault;
 use tokio::task::spawn_blocking;
 
 use crate::broker::Broker;
-use crate::http::Probe;
+use crate::http::{Probe, Progress};
 
 /// Time between two looks.
 const INTERVAL: Duration = Duration::from_millis(500);
+
+/// A shard is hung when it is blocked for this much longer than `storage.stall_timeout`.
+const HANG_MARGIN: Duration = Duration::from_secs(15);
 
 impl Probe for Broker {
     fn fault(&self) -> Option<String> {
@@ -21,6 +24,11 @@ impl Probe for Broker {
 
     fn is_fenced(&self) -> bool {
         *self.watchdog().fenced().borrow()
+    }
+
+    fn progress(&self) -> Progress {
+        let timeout = self.config().storage.stall_timeout.saturating_add(HANG_MARGIN);
+        Progress { counters: self.watchdog().last_ticks(), timeout }
     }
 }
 
