@@ -158,12 +158,9 @@ impl Context {
         self.connection.client.software.get_or_init(|| format!("{name} {version}"));
     }
 
-    /// Whether the client is librdkafka, on its own or inside a library of another language: those
-    /// of Confluent give their own names.
+    /// Whether the client is librdkafka, on its own or inside a library of another language.
     pub(crate) fn is_librdkafka(&self) -> bool {
-        let is_it =
-            |name: &String| name.contains("librdkafka") || name.starts_with("confluent-kafka-");
-        self.connection.client.software.get().is_some_and(is_it)
+        self.connection.client.is_librdkafka()
     }
 
     /// Whether the client is Synod's own library or command line.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -17,6 +17,10 @@ use crate::security::Listener;
 
 /// Longest principal, client id or software name in a list, in characters.
 const TEXT_LENGTH: usize = 256;
+
+/// An admin call may look up leaders and coordinators. The connection no longer counts as an admin
+/// client's at this many lookups in a row, because a stuck client sends nothing else.
+const ADMIN_LOOKUPS: u8 = 4;
 
 /// The client of one connection, and its traffic.
 #[derive(Debug)]
@@ -37,6 +41,7 @@ pub(crate) struct Client {
     /// The same for the latest request when a record was last written or read.
     last_progress_ms: Counter,
     has_sent_data_request: AtomicBool,
+    admin_lookups_left: AtomicU8,
     requests: Counter,
     received_size: Counter,
     sent_size: Counter,
@@ -86,6 +91,7 @@ impl Client {
             last_request_ms: Counter::default(),
             last_progress_ms: Counter::default(),
             has_sent_data_request: AtomicBool::default(),
+            admin_lookups_left: AtomicU8::default(),
             requests: Counter::default(),
             received_size: Counter::default(),
             sent_size: Counter::default(),
@@ -103,6 +109,24 @@ impl Client {
         self.has_sent_data_request.store(true, Relaxed);
     }
 
+    /// Notes a request that a stuck producer or consumer does not need.
+    pub(crate) fn note_admin_request(&self) {
+        // Other libraries repeat a lookup only after seconds, so a stale response costs too much.
+        let lookups = if self.is_librdkafka() { ADMIN_LOOKUPS } else { 1 };
+        self.admin_lookups_left.store(lookups, Relaxed);
+    }
+
+    /// Notes a request that all kinds of client send.
+    pub(crate) fn note_lookup(&self) {
+        let left = self.admin_lookups_left.load(Relaxed);
+        self.admin_lookups_left.store(left.saturating_sub(1), Relaxed);
+    }
+
+    /// Whether the connection's requests are those of an admin client.
+    pub(crate) fn is_admin(&self) -> bool {
+        self.admin_lookups_left.load(Relaxed) > 0 && !self.has_sent_data_request.load(Relaxed)
+    }
+
     /// Notes that a record was written or read.
     pub(crate) fn note_progress(&self) {
         self.last_progress_ms.0.store(self.last_request_ms.value(), Relaxed);
@@ -117,6 +141,12 @@ impl Client {
     /// Whether the client is Synod's own library or command line.
     pub(crate) fn is_synod(&self) -> bool {
         self.software.get().is_some_and(|name| name.starts_with("synod "))
+    }
+
+    /// Confluent's bindings for other languages give their own names.
+    pub(crate) fn is_librdkafka(&self) -> bool {
+        let name = self.software.get();
+        name.is_some_and(|name| name.contains("librdkafka") || name.starts_with("confluent-kafka-"))
     }
 
     pub(crate) fn is_java(&self) -> bool {

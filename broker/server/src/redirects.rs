@@ -4,6 +4,9 @@
 //! clients can. Error codes do not suffice, because clients then request metadata from the same
 //! broker. So the broker appears to be down, for a few seconds, to each client that makes no
 //! progress. A client that returns has found no other broker, and is served for longer each time.
+//!
+//! Programs on one host often share a library's default client id. So the connections of admin
+//! clients are recognized by their requests, and are served.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -12,7 +15,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use synod_wire::ApiKey;
+use synod_wire::{ApiKey, Reader};
 
 use crate::open_connections::Client;
 
@@ -62,6 +65,9 @@ impl Redirects {
 
     /// Whether the client's requests are rejected.
     pub(crate) fn rejects(&self, client: &Client, now: Instant) -> bool {
+        if client.is_admin() {
+            return false;
+        }
         self.clients().get(&self.key(client)).is_some_and(|it| {
             now < it.rejected_until && (!it.is_data_only || client.stuck_time(now).is_some())
         })
@@ -119,8 +125,41 @@ impl Redirects {
     }
 }
 
+/// Notes what a request shows about the kind of its client.
+pub(crate) fn classify(client: &Client, api: ApiKey, version: i16, body: &Reader) {
+    match api {
+        _ if is_data_request(api) => client.note_data_request(),
+        ApiKey::API_VERSIONS
+        | ApiKey::SASL_HANDSHAKE
+        | ApiKey::SASL_AUTHENTICATE
+        | ApiKey::GET_TELEMETRY_SUBSCRIPTIONS
+        | ApiKey::PUSH_TELEMETRY => {}
+        // librdkafka names the topics whose leaders it needs. Other libraries may request all.
+        ApiKey::METADATA if client.is_librdkafka() && !names_topics(version, body.clone()) => {
+            client.note_admin_request();
+        }
+        ApiKey::METADATA
+        | ApiKey::FIND_COORDINATOR
+        | ApiKey::LIST_OFFSETS
+        | ApiKey::OFFSET_FOR_LEADER_EPOCH
+        | ApiKey::OFFSET_FETCH
+        | ApiKey::LEAVE_GROUP => client.note_lookup(),
+        _ => client.note_admin_request(),
+    }
+}
+
+/// Whether a Metadata request is for certain topics, rather than for all or none.
+fn names_topics(version: i16, mut body: Reader) -> bool {
+    const COMPACT_FROM: i16 = 9;
+    if version >= COMPACT_FROM {
+        body.unsigned_varint().is_ok_and(|count_plus_one| count_plus_one > 1)
+    } else {
+        body.array().is_ok_and(|count| i32::from_be_bytes(count) > 0)
+    }
+}
+
 /// Whether producers, consumers and queue workers send this request, and admin tools do not.
-pub(crate) fn is_data_request(api: ApiKey) -> bool {
+fn is_data_request(api: ApiKey) -> bool {
     matches!(
         api,
         ApiKey::PRODUCE
@@ -172,6 +211,37 @@ mod tests {
         assert!(redirects.must_close(&all[1], now) && !redirects.must_close(&reconnected, now));
         redirects.clear();
         assert!(!redirects.rejects(&all[0], now));
+    }
+
+    #[test]
+    fn admin_client_with_the_id_of_a_stuck_producer_is_served() {
+        type Request = (ApiKey, i16, &'static [u8]);
+        const ALL: Request = (ApiKey::METADATA, 12, &[0]);
+        const BROKERS: Request = (ApiKey::METADATA, 4, &[0, 0, 0, 0]);
+        const TOPIC: Request = (ApiKey::METADATA, 12, &[2]);
+        const OLD_TOPIC: Request = (ApiKey::METADATA, 4, &[0, 0, 0, 1]);
+        const CONFIGS: Request = (ApiKey::DESCRIBE_CONFIGS, 4, &[]);
+        const PRODUCE: Request = (ApiKey::PRODUCE, 9, &[]);
+        let stuck = client("default", true);
+        let redirects = Redirects::default();
+        let now = Instant::now() + PROGRESS_TIMEOUT;
+        redirects.update([&stuck].into_iter(), now);
+        let is_last_served = |software: &str, requests: &[Request]| {
+            let other = client("default", false);
+            other.software.set(software.into()).unwrap();
+            for &(api, version, body) in requests {
+                classify(&other, api, version, &Reader::new(body.into()));
+            }
+            !redirects.rejects(&other, now)
+        };
+        assert!(is_last_served("librdkafka 2", &[ALL]));
+        assert!(is_last_served("librdkafka 2", &[BROKERS, TOPIC]));
+        assert!(is_last_served("kgo 1", &[CONFIGS]));
+        assert!(!is_last_served("librdkafka 2", &[TOPIC]));
+        assert!(!is_last_served("librdkafka 2", &[OLD_TOPIC]));
+        assert!(!is_last_served("librdkafka 2", &[BROKERS, TOPIC, TOPIC, TOPIC, TOPIC]));
+        assert!(!is_last_served("librdkafka 2", &[PRODUCE, ALL]));
+        assert!(!is_last_served("kgo 1", &[CONFIGS, ALL]));
     }
 
     #[test]

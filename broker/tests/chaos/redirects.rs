@@ -23,6 +23,11 @@ async fn redirected_clients_are_reset_but_franz_go_gets_error_codes_without_a_le
     let produce = produce_request("t", 0, -1, Batch::of(&["a"]).encode());
     assert!(open().try_call(12, &fetch).is_err() && open().try_call(10, &produce).is_err());
 
+    let mut admin = open();
+    let versions = ApiVersionsRequest::default().with_client_software_name(text("librdkafka"));
+    admin.call(3, &versions.with_client_software_version(text("2")));
+    assert_eq!(admin.call(9, &MetadataRequest::default().with_topics(None)).topics.len(), 1);
+
     let (mut franz_go, expected) = (open(), (NotLeaderOrFollower.code(), -1));
     let versions = ApiVersionsRequest::default().with_client_software_name(text("kgo"));
     franz_go.call(3, &versions.with_client_software_version(text("1")));

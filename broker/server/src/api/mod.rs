@@ -58,7 +58,7 @@ use transactions::{
 use self::named::Named;
 use crate::context::{Context, Rights};
 use crate::net::InboundFrame;
-use crate::redirects::is_data_request;
+use crate::redirects;
 
 /// A response, or none for `acks=0`.
 #[derive(Debug)]
@@ -148,9 +148,7 @@ pub(crate) async fn start(context: &Context, frame: InboundFrame) -> Result<Pend
     context.entry().note_request(started, LENGTH_SIZE + body.len());
     let (header, reader) = read_header(body)?;
     context.note_client(header.client_id.as_deref());
-    if is_data_request(header.key()) {
-        context.entry().note_data_request();
-    }
+    redirects::classify(context.entry(), header.key(), header.api_version, &reader);
     if context.is_redirected()
         && context.broker().redirects().ends_connection(header.key(), context.entry())
     {
