@@ -18,9 +18,10 @@ use synod_node::kafka_config::StaticConfigs;
 use synod_node::metadata::record::{Endpoint, Listener};
 use synod_node::metadata::{BrokerId, IncarnationId, LEVEL, MetadataImage};
 use synod_node::state_log::{AppliedState, StateLog};
-use synod_wire::{Frame, Message, Reader, Request, RequestHeader, Str, Uuid};
+use synod_wire::{Frame, Message, Reader, Request, RequestHeader, ResponseHeader, Str, Uuid};
 use tokio::sync::{mpsc, watch};
 
+use super::response_body::ResponseBody;
 use crate::broker::{Broker, BrokerParts};
 use crate::context::Context;
 use crate::handles::controller::ControllerHandle;
@@ -130,7 +131,7 @@ async fn decide_all(
 
 /// Sends a request through its encoding to the handler and the response through its own, so that
 /// the client sees what `version` can carry.
-pub(super) async fn call<'a, R: Request, F: Future<Output = R::Response>>(
+pub(super) async fn call<'a, R: Request, F: Future<Output: ResponseBody<R::Response>>>(
     context: &'a Context,
     handler: impl FnOnce(&'a Context, RequestHeader, R) -> F,
     version: i16,
@@ -140,7 +141,9 @@ pub(super) async fn call<'a, R: Request, F: Future<Output = R::Response>>(
     let header = RequestHeader { api_key, api_version, correlation_id: 1, client_id: None };
     let request = through_the_wire(&request, version);
     let response = handler(context, header, request).await;
-    through_the_wire(&response, version)
+    let mut reader = Reader::new(response.into_frame(1, version).unwrap().to_body());
+    ResponseHeader::decode(&mut reader, R::KEY, version).unwrap();
+    synod_wire::decode_body(&mut reader, version).unwrap()
 }
 
 fn through_the_wire<M: Message>(message: &M, version: i16) -> M {

@@ -15,6 +15,7 @@ pub(crate) mod queues;
 #[cfg(test)]
 mod reading_tests;
 pub(crate) mod records;
+mod response_body;
 mod security;
 mod timeout;
 pub(crate) mod topics;
@@ -39,13 +40,12 @@ use groups::{
 use records::{delete_records, fetch, list_offsets, offset_for_leader_epoch, produce, share};
 use security::{acls, quotas, sasl, users};
 use synod_node::metadata::QUEUE_LEVEL;
-use synod_wire::field::Field;
 use synod_wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsResponse};
 use synod_wire::messages::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
 use synod_wire::security::{Operation, ResourceType};
 use synod_wire::{
     ApiKey, DecodeError, EncodeError, ErrorCode, Frame, LENGTH_SIZE, Message, Reader, Request,
-    RequestHeader, encode_response, messages,
+    RequestHeader, messages,
 };
 use topics::{
     create_partitions, create_topics, delete_topics, describe_topic_partitions, metadata,
@@ -56,6 +56,7 @@ use transactions::{
 };
 
 use self::named::Named;
+use self::response_body::ResponseBody;
 use crate::context::{Context, Rights};
 use crate::net::InboundFrame;
 use crate::redirects;
@@ -125,15 +126,18 @@ impl Call {
     }
 
     /// Sets the throttle time of `response`, counts its error codes and encodes it.
-    fn answer<R: Request>(&self, mut response: R::Response) -> Result<Answer, ApiError> {
+    fn answer<R: Request>(
+        &self,
+        mut response: impl ResponseBody<R::Response>,
+    ) -> Result<Answer, ApiError> {
         if let Some(until) = self.context.muted_until() {
             let wait = until.into_std().saturating_duration_since(Instant::now());
-            response.set_throttle(wait.as_micros().div_ceil(1000).try_into().unwrap_or(i32::MAX));
+            response.raise_throttle(wait.as_micros().div_ceil(1000).try_into().unwrap_or(i32::MAX));
         }
         let RequestHeader { api_key, correlation_id, api_version, .. } = self.header;
         let metrics = self.context.broker().metrics();
-        response.error_codes(&mut |error| metrics.error(api_key, error.code()));
-        Ok(Answer::Frame(encode_response(correlation_id, api_version, &response)?))
+        response.each_error_code(&mut |error| metrics.error(api_key, error.code()));
+        Ok(Answer::Frame(response.into_frame(correlation_id, api_version)?))
     }
 }
 

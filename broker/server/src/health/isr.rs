@@ -55,6 +55,10 @@ pub(crate) struct Followed {
 }
 
 impl Told {
+    fn is_current(&self, image: &MetadataImage, now: Instant) -> bool {
+        now.saturating_duration_since(self.at) < max_age(image)
+    }
+
     /// Whether the broker said that it knew of the record at `offset` and found the replica
     /// to keep up.
     fn vouches(&self, offset: u64, replica: BrokerId, key: PartitionKey) -> bool {
@@ -142,39 +146,99 @@ impl IsrReports {
         key: PartitionKey,
         partition: &PartitionImage,
     ) -> Vec<BrokerId> {
-        if !image.is_live(partition.leader) {
-            return Vec::new();
-        }
-        let told = self.0.load();
-        let max_age = max_age(image);
-        let vouches = |broker: BrokerId, offset: u64, replica: BrokerId| {
-            told.get(&broker).is_some_and(|told| {
-                told.at.elapsed() < max_age && told.vouches(offset, replica, key)
-            })
+        let reports = self.0.load();
+        let now = Instant::now();
+        let live = |id| {
+            let known = image.broker(id).filter(|known| !known.lost)?;
+            let report = reports.get(&id).filter(|report| report.is_current(image, now));
+            Some(LiveBroker { since: known.since, report: report.map(Arc::as_ref) })
         };
-        let is_in_sync = |replica: &BrokerId| {
-            let Some(known) = image.broker(*replica).filter(|known| !known.lost) else {
-                return false;
-            };
-            // Replicas that began together, with nothing, have nothing to catch up with.
-            let is_new = || {
-                let topic = image.topic_by_id(TopicId::of(key));
-                topic.is_some_and(|topic| partition.round == image.first_round(&topic.name))
-            };
-            let since = known.since.max(partition.since);
-            *replica == partition.leader
-                || vouches(*replica, known.since, *replica)
-                    && (vouches(partition.leader, since, *replica)
-                        || vouches(partition.leader, known.since, *replica) && is_new())
+        let mut in_sync = Vec::new();
+        each_in_sync(image, key, partition, live, |replica| in_sync.push(replica));
+        in_sync
+    }
+
+    /// Prepares to list the ISR of many partitions.
+    pub(crate) fn snapshot<'a>(&self, image: &'a MetadataImage) -> IsrSnapshot<'a> {
+        let reports = self.0.load();
+        let now = Instant::now();
+        let live = image.brokers().filter(|known| !known.lost).map(|known| {
+            let report = reports.get(&known.id).filter(|report| report.is_current(image, now));
+            (known.id, LiveBroker { since: known.since, report: report.cloned() })
+        });
+        IsrSnapshot { image, live: live.collect() }
+    }
+}
+
+/// A broker that is registered and not lost.
+#[derive(Clone, Copy, Debug)]
+struct LiveBroker<R> {
+    /// The metadata offset from which it is live.
+    since: u64,
+    /// Its last report, unless that is too old.
+    report: Option<R>,
+}
+
+/// The live brokers and their reports at one moment.
+#[derive(Debug)]
+pub(crate) struct IsrSnapshot<'a> {
+    image: &'a MetadataImage,
+    /// Sorted by id.
+    live: Vec<(BrokerId, LiveBroker<Arc<Told>>)>,
+}
+
+impl IsrSnapshot<'_> {
+    #[inline]
+    fn live(&self, id: BrokerId) -> Option<LiveBroker<&Told>> {
+        let index = self.live.binary_search_by_key(&id, |(id, _)| *id).ok()?;
+        let (_, broker) = &self.live[index];
+        Some(LiveBroker { since: broker.since, report: broker.report.as_deref() })
+    }
+
+    #[inline]
+    pub(crate) fn is_live(&self, id: BrokerId) -> bool {
+        self.live(id).is_some()
+    }
+
+    /// As [`IsrReports::in_sync`], without reading the clock or allocating.
+    pub(crate) fn each_in_sync(
+        &self,
+        key: PartitionKey,
+        partition: &PartitionImage,
+        visit: impl FnMut(BrokerId),
+    ) {
+        each_in_sync(self.image, key, partition, |id| self.live(id), visit);
+    }
+}
+
+/// Visits the leader, and each replica for which both the leader and its own broker vouch.
+fn each_in_sync<'a>(
+    image: &MetadataImage,
+    key: PartitionKey,
+    partition: &PartitionImage,
+    live: impl Fn(BrokerId) -> Option<LiveBroker<&'a Told>>,
+    mut visit: impl FnMut(BrokerId),
+) {
+    let Some(leader) = live(partition.leader) else { return };
+    // Replicas that began together, with nothing, have nothing to catch up with.
+    let is_new = || {
+        let topic = image.topic_by_id(TopicId::of(key));
+        topic.is_some_and(|topic| partition.round == image.first_round(&topic.name))
+    };
+    let keeps_up = |replica: BrokerId| {
+        let Some(follower) = live(replica) else { return false };
+        let vouches = |broker: LiveBroker<&Told>, offset: u64| {
+            broker.report.is_some_and(|report| report.vouches(offset, replica, key))
         };
+        vouches(follower, follower.since)
+            && (vouches(leader, follower.since.max(partition.since))
+                || vouches(leader, follower.since) && is_new())
+    };
+    for &replica in partition.replicas.iter() {
         // One of two that is on its way back could not stand in for the other yet.
-        partition
-            .replicas
-            .iter()
-            .copied()
-            .filter(|it| Some(*it) != partition.absent)
-            .filter(is_in_sync)
-            .collect()
+        if Some(replica) != partition.absent && (replica == partition.leader || keeps_up(replica)) {
+            visit(replica);
+        }
     }
 }
 

@@ -13,7 +13,7 @@ use synod_wire::messages::metadata::MetadataResponsePartition;
 use synod_wire::security::ResourceType::Topic;
 use synod_wire::{ErrorCode, RequestHeader, Uuid};
 
-use super::metadata::Seen;
+use super::metadata::PartitionDescriber;
 use crate::api::security::operations;
 use crate::context::Context;
 
@@ -44,8 +44,8 @@ pub(crate) async fn handle(context: &Context, _: &RequestHeader, request: Reques
         .cursor
         .as_ref()
         .map_or(("", 0), |it| (&*it.topic_name, it.partition_index as usize));
-    let (seen, mut remaining) =
-        (Seen { image: &image, context }, request.response_partition_limit.clamp(1, PAGE) as usize);
+    let describer = PartitionDescriber::new(context, &image);
+    let mut remaining = request.response_partition_limit.clamp(1, PAGE) as usize;
     let mut denied = Vec::new();
     for name in names.split_off(first) {
         let next =
@@ -71,7 +71,7 @@ pub(crate) async fn handle(context: &Context, _: &RequestHeader, request: Reques
                 let from = if name == first { skipped } else { 0 };
                 let page = (0..).zip(&topic.partitions).skip(from).take(remaining);
                 answer.partitions = page
-                    .map(|(index, it)| partition(seen.partition(topic.id, it, index)))
+                    .map(|(index, it)| partition(describer.describe(topic.id.partition(index), it)))
                     .collect();
                 (answer.topic_id, answer.is_internal) = (Uuid(topic.id.bytes()), is_internal(name));
                 response.next_cursor =

@@ -5,9 +5,13 @@
 //! topic is usable, so that the client's first produce need not be retried. A response that would
 //! name a leader which has just failed also waits: see `succession`.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod encoding;
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
 use std::time::Instant;
 
+use synod_log::key::PartitionKey;
 use synod_node::controller::request::{CreateTopics, NewTopic};
 use synod_node::controller::validate_topic_name;
 use synod_node::metadata::image::BrokerImage;
@@ -20,8 +24,9 @@ use synod_wire::messages::metadata::{
     MetadataResponsePartition, MetadataResponseTopic,
 };
 use synod_wire::security::ResourceType::Topic;
-use synod_wire::{ApiKey, ErrorCode, RequestHeader, Str, Uuid};
+use synod_wire::{ApiKey, EncodeError, ErrorCode, RequestHeader, Str, Uuid};
 
+use self::encoding::{EncodedMetadata, EncodedTopics};
 use super::internal_topics::is_listed;
 use super::mutations;
 use super::mutations::sift;
@@ -31,6 +36,7 @@ use crate::api::security::operations;
 use crate::api::{listing, rights};
 use crate::context::Context;
 use crate::handles::controller::ControllerHandle;
+use crate::health::isr::IsrSnapshot;
 use crate::random::random_topic_id;
 
 /// First version in which a client says whether topics may be created; before it always wants so.
@@ -44,15 +50,16 @@ pub(crate) async fn handle(
     context: &Context,
     header: &RequestHeader,
     request: MetadataRequest,
-) -> MetadataResponse {
+) -> EncodedMetadata {
     let version = header.api_version;
-    let wanted = Wanted::of(&request, version);
-    let image = context.image();
+    let first_image = context.image();
+    let mut wanted = Wanted::of(request.topics, version);
+    wanted.resolve(&first_image);
     let mut failed = Failed::new();
     let may_create = version < AUTO_CREATE_VERSION || request.allow_auto_topic_creation;
     if may_create && context.config().auto_create_topics {
         let creating = context.with_rights(rights(ApiKey::CREATE_TOPICS));
-        let visible = wanted.creatable(&image).into_iter().filter(|name| context.may(Topic, name));
+        let visible = wanted.creatable().into_iter().filter(|name| context.may(Topic, name));
         let (missing, denied) =
             sift(visible.collect(), |name| mutations::judge(&creating, false)(name));
         failed.extend(denied);
@@ -67,6 +74,9 @@ pub(crate) async fn handle(
         }
     }
     let image = carried_out_image(context, |image, broker| wanted.is_led_by(image, broker)).await;
+    if !Arc::ptr_eq(&image, &first_image) {
+        wanted.resolve(&image);
+    }
     let brokers: Vec<&BrokerImage> = match context.is_librdkafka() {
         true => context.broker().absences().told(&image, Instant::now()).collect(),
         false => listed(&image).collect(),
@@ -75,31 +85,59 @@ pub(crate) async fn handle(
     if request.include_cluster_authorized_operations {
         response.cluster_authorized_operations = operations::of_cluster(context);
     }
-    let (context, with_operations) = (context.clone(), request.include_topic_authorized_operations);
-    response.topics = listing::build(wanted.count(&image), move || {
-        let mut topics = wanted.answer(&Seen { image: &image, context: &context }, &failed);
-        if with_operations {
-            add_operations(&context, &mut topics);
-        }
-        topics
-    })
-    .await;
-    response
+    let context = context.clone();
+    let with_operations = request.include_topic_authorized_operations;
+    let topics = listing::build(wanted.count(&image), move || {
+        let mut list = TopicList {
+            context: &context,
+            describer: PartitionDescriber::new(&context, &image),
+            with_operations,
+            encoded: EncodedTopics::new(version),
+        };
+        wanted.list(&image, &failed, &mut list)?;
+        Ok(list.encoded)
+    });
+    EncodedMetadata { cluster: response, topics: topics.await }
 }
 
-fn add_operations(context: &Context, topics: &mut [MetadataResponseTopic]) {
-    let refusals = [ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorCode::INVALID_REQUEST];
-    for topic in topics.iter_mut().filter(|it| !refusals.contains(&it.error_code)) {
-        if let Some(name) = &topic.name {
-            topic.topic_authorized_operations = operations::of_topic(context, name);
+/// The topics of a response that is being built.
+struct TopicList<'a> {
+    context: &'a Context,
+    describer: PartitionDescriber<'a>,
+    with_operations: bool,
+    encoded: EncodedTopics,
+}
+
+impl TopicList<'_> {
+    fn push(&mut self, topic: &TopicImage) -> Result<(), EncodeError> {
+        let mut entry = MetadataResponseTopic {
+            name: Some(Str::from(&*topic.name)),
+            topic_id: Uuid(topic.id.bytes()),
+            is_internal: is_internal(&topic.name),
+            ..MetadataResponseTopic::default()
+        };
+        self.add_operations(&mut entry);
+        self.encoded.push(&entry, topic.partitions.len(), |index, out| {
+            let key = topic.id.partition(index as u32);
+            self.describer.describe_into(key, &topic.partitions[index], out);
+        })
+    }
+
+    fn push_error(&mut self, mut entry: MetadataResponseTopic) -> Result<(), EncodeError> {
+        let rejections = [ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorCode::INVALID_REQUEST];
+        if !rejections.contains(&entry.error_code) {
+            self.add_operations(&mut entry);
+        }
+        self.encoded.push(&entry, 0, |_, _| {})
+    }
+
+    fn add_operations(&self, entry: &mut MetadataResponseTopic) {
+        if self.with_operations
+            && let Some(name) = &entry.name
+        {
+            entry.topic_authorized_operations = operations::of_topic(self.context, name);
         }
     }
-}
-
-/// What answers are made of.
-pub(crate) struct Seen<'a> {
-    pub(crate) image: &'a MetadataImage,
-    pub(crate) context: &'a Context,
 }
 
 /// The topics that could not be created.
@@ -110,10 +148,17 @@ type Failed = BTreeMap<Str, ErrorCode>;
 enum Wanted {
     All,
     /// Each once, in the request's order.
-    These(Vec<Asked>),
+    These(Vec<Requested>),
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug)]
+struct Requested {
+    asked: Asked,
+    /// Set by [`Wanted::resolve`], if the topic exists.
+    found: Option<Arc<TopicImage>>,
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
 enum Asked {
     Name(Str),
     Id(Uuid),
@@ -122,27 +167,37 @@ enum Asked {
 }
 
 impl Wanted {
-    fn of(request: &MetadataRequest, version: i16) -> Self {
-        match &request.topics {
+    fn of(topics: Option<Vec<MetadataRequestTopic>>, version: i16) -> Self {
+        match topics {
             None => Self::All,
             Some(topics) if topics.is_empty() && version == 0 => Self::All,
             Some(topics) => {
-                let mut seen = BTreeSet::new();
-                let asked = topics.iter().map(|topic| Asked::of(topic, version));
-                Self::These(asked.filter(|topic| seen.insert(topic.clone())).collect())
+                let all: Vec<_> =
+                    topics.into_iter().map(|topic| Asked::of(topic, version)).collect();
+                let mut seen = HashSet::with_capacity(all.len());
+                let is_first: Vec<bool> = all.iter().map(|asked| seen.insert(asked)).collect();
+                let distinct = all.into_iter().zip(is_first).filter(|(_, is_first)| *is_first);
+                Self::These(distinct.map(|(asked, _)| Requested { asked, found: None }).collect())
             }
         }
     }
 
+    /// Looks up the requested topics.
+    fn resolve(&mut self, image: &MetadataImage) {
+        let Self::These(requested) = self else { return };
+        for one in requested {
+            one.found = one.asked.topic(image).cloned();
+        }
+    }
+
     /// Names that may be created: allowed, absent, and no internal topic's.
-    fn creatable(&self, image: &MetadataImage) -> Vec<Str> {
+    fn creatable(&self) -> Vec<Str> {
         let Self::These(asked) = self else { return Vec::new() };
-        let names = asked.iter().filter_map(|asked| match asked {
-            Asked::Name(name) => Some(name),
+        let names = asked.iter().filter_map(|one| match &one.asked {
+            Asked::Name(name) if one.found.is_none() => Some(name),
             _ => None,
         });
         names
-            .filter(|name| image.topic(name).is_none())
             .filter(|name| validate_topic_name(name).is_ok())
             .filter(|name| !is_internal(name))
             .cloned()
@@ -152,71 +207,91 @@ impl Wanted {
     /// How many partitions the response lists; a topic that does not exist counts as one.
     fn count(&self, image: &MetadataImage) -> usize {
         let Self::These(asked) = self else { return image.partition_count() };
-        asked.iter().map(|one| one.topic(image).map_or(1, |topic| topic.partitions.len())).sum()
+        asked.iter().map(|one| one.found.as_ref().map_or(1, |topic| topic.partitions.len())).sum()
     }
 
     /// Whether the answer would name the broker as a leader.
     fn is_led_by(&self, image: &MetadataImage, broker: BrokerId) -> bool {
-        let leads = |topic: &TopicImage| topic.partitions.iter().any(|it| it.leader == broker);
+        let leads = |topic: &Arc<TopicImage>| topic.partitions.iter().any(|it| it.leader == broker);
         match self {
-            Self::All => image.topics().any(|topic| leads(topic)),
-            Self::These(asked) => asked.iter().filter_map(|one| one.topic(image)).any(leads),
+            Self::All => image.topics().any(leads),
+            Self::These(asked) => asked.iter().filter_map(|one| one.asked.topic(image)).any(leads),
         }
     }
 
-    fn answer(&self, seen: &Seen<'_>, failed: &Failed) -> Vec<MetadataResponseTopic> {
-        match self {
-            Self::All => {
-                let visible = seen.image.topics().filter(|it| seen.context.may(Topic, &it.name));
-                let listed = visible.filter(|it| is_listed(seen.context, &it.name));
-                listed.map(|topic| seen.topic(topic)).collect()
+    fn list(
+        &self,
+        image: &MetadataImage,
+        failed: &Failed,
+        list: &mut TopicList<'_>,
+    ) -> Result<(), EncodeError> {
+        let context = list.context;
+        let Self::These(requested) = self else {
+            let visible = image.topics().filter(|topic| context.may(Topic, &topic.name));
+            let mut listed = visible.filter(|topic| is_listed(context, &topic.name));
+            return listed.try_for_each(|topic| list.push(topic));
+        };
+        for Requested { asked, found } in requested {
+            match (asked.denial(context, found.as_deref()), found) {
+                (Some(denial), _) => list.push_error(denial)?,
+                (None, Some(topic)) => list.push(topic)?,
+                (None, None) => list.push_error(asked.not_found(failed))?,
             }
-            Self::These(asked) => asked.iter().map(|one| one.answer(seen, failed)).collect(),
         }
+        Ok(())
     }
 }
 
 impl Asked {
-    fn of(topic: &MetadataRequestTopic, version: i16) -> Self {
+    fn of(topic: MetadataRequestTopic, version: i16) -> Self {
         let by_id = version >= BY_ID_VERSION && !topic.topic_id.is_zero();
-        match &topic.name {
+        match topic.name {
             None if by_id => Self::Id(topic.topic_id),
-            Some(name) if topic.topic_id.is_zero() => Self::Name(name.clone()),
+            Some(name) if topic.topic_id.is_zero() => Self::Name(name),
             // An id beside the name says which of two topics of that name is meant.
             Some(_) if by_id => Self::Id(topic.topic_id),
-            name => Self::Neither(name.clone().unwrap_or_default(), topic.topic_id),
+            name => Self::Neither(name.unwrap_or_default(), topic.topic_id),
         }
     }
 
     /// The topic that is asked for, if it exists.
-    fn topic<'a>(&self, image: &'a MetadataImage) -> Option<&'a TopicImage> {
-        let topic = match self {
+    fn topic<'a>(&self, image: &'a MetadataImage) -> Option<&'a Arc<TopicImage>> {
+        match self {
             Self::Name(name) => image.topic(name),
             Self::Id(id) => image.topic_by_id(TopicId::from_bytes(id.0)),
             Self::Neither(..) => None,
-        };
-        topic.map(|topic| &**topic)
+        }
     }
 
-    fn answer(&self, seen: &Seen<'_>, failed: &Failed) -> MetadataResponseTopic {
-        let found = self.topic(seen.image);
-        // Who may not see a topic is told nothing but what it has asked with.
-        let (allowed, name, topic_id) = match (self, found) {
-            (Self::Name(name), _) => (seen.context.check(Topic, name), Some(name), Uuid::default()),
-            (Self::Id(id), Some(topic)) => (seen.context.check(Topic, &topic.name), None, *id),
-            _ => (Ok(()), None, Uuid::default()),
-        };
-        if let Err(error_code) = allowed {
-            return MetadataResponseTopic {
-                error_code,
-                name: name.cloned(),
-                topic_id,
-                ..Default::default()
-            };
+    /// The entry for a client that may not describe the topic. It repeats only what was requested.
+    fn denial(
+        &self,
+        context: &Context,
+        found: Option<&TopicImage>,
+    ) -> Option<MetadataResponseTopic> {
+        match self {
+            Self::Name(name) => {
+                let error_code = context.check(Topic, name).err()?;
+                Some(MetadataResponseTopic {
+                    error_code,
+                    name: Some(name.clone()),
+                    ..Default::default()
+                })
+            }
+            Self::Id(id) => {
+                let error_code = context.check(Topic, &found?.name).err()?;
+                Some(MetadataResponseTopic {
+                    error_code,
+                    name: None,
+                    topic_id: *id,
+                    ..Default::default()
+                })
+            }
+            Self::Neither(..) => None,
         }
-        if let Some(topic) = found {
-            return seen.topic(topic);
-        }
+    }
+
+    fn not_found(&self, failed: &Failed) -> MetadataResponseTopic {
         match self {
             Self::Name(name) => missing(name, failed),
             Self::Id(id) => MetadataResponseTopic {
@@ -306,45 +381,58 @@ pub(crate) fn controller_id(context: &Context, image: &MetadataImage) -> i32 {
     all.find(|it| context.address_of(it).is_some()).map_or(-1, |it| it.id.as_wire())
 }
 
-impl Seen<'_> {
-    fn topic(&self, topic: &TopicImage) -> MetadataResponseTopic {
-        let partitions = topic.partitions.iter().zip(0..);
-        let partitions = partitions.map(|(one, index)| self.partition(topic.id, one, index));
-        MetadataResponseTopic {
-            error_code: ErrorCode::NONE,
-            name: Some(Str::from(&*topic.name)),
-            topic_id: Uuid(topic.id.bytes()),
-            is_internal: is_internal(&topic.name),
-            partitions: partitions.collect(),
-            ..MetadataResponseTopic::default()
+/// Describes the partitions of one response. It examines each broker only once.
+pub(crate) struct PartitionDescriber<'a> {
+    isr: IsrSnapshot<'a>,
+    /// The live brokers that have the client's listener, sorted. Some lack a new one while it is
+    /// rolled out.
+    reachable: Vec<BrokerId>,
+}
+
+impl<'a> PartitionDescriber<'a> {
+    pub(crate) fn new(context: &Context, image: &'a MetadataImage) -> PartitionDescriber<'a> {
+        let listener = context.listener_name();
+        let live = image.brokers().filter(|broker| !broker.lost);
+        let reachable = live.filter(|broker| broker.client_endpoint(listener).is_some());
+        PartitionDescriber {
+            isr: context.broker().isr_reports().snapshot(image),
+            reachable: reachable.map(|broker| broker.id).collect(),
         }
     }
 
-    pub(crate) fn partition(
+    pub(crate) fn describe(
         &self,
-        topic: TopicId,
+        key: PartitionKey,
         partition: &PartitionImage,
-        index: u32,
     ) -> MetadataResponsePartition {
-        let replicas = replicas(partition);
-        let mut offline = replicas.clone();
-        offline.retain(|broker| !self.image.is_live(*broker));
-        // While a new listener is rolled out, some leaders cannot be reached by it.
-        let leader = self.image.broker(partition.leader).filter(|it| !it.lost);
-        let led =
-            leader.is_some_and(|it| it.client_endpoint(self.context.listener_name()).is_some());
-        let key = topic.partition(index);
-        MetadataResponsePartition {
-            error_code: if led { ErrorCode::NONE } else { ErrorCode::LEADER_NOT_AVAILABLE },
-            partition_index: i32::try_from(index).unwrap_or(i32::MAX),
-            leader_id: if led { partition.leader.as_wire() } else { -1 },
-            leader_epoch: i32::try_from(partition.round).unwrap_or(i32::MAX),
-            replica_nodes: wire_ids(&replicas),
-            isr_nodes: wire_ids(
-                &self.context.broker().isr_reports().in_sync(self.image, key, partition),
-            ),
-            offline_replicas: wire_ids(&offline),
+        let mut described = MetadataResponsePartition::default();
+        self.describe_into(key, partition, &mut described);
+        described
+    }
+
+    /// Overwrites all of `out`, and reuses the memory of its lists.
+    fn describe_into(
+        &self,
+        key: PartitionKey,
+        partition: &PartitionImage,
+        out: &mut MetadataResponsePartition,
+    ) {
+        let is_led = self.reachable.binary_search(&partition.leader).is_ok();
+        out.error_code = if is_led { ErrorCode::NONE } else { ErrorCode::LEADER_NOT_AVAILABLE };
+        out.partition_index = i32::try_from(key.partition).unwrap_or(i32::MAX);
+        out.leader_id = if is_led { partition.leader.as_wire() } else { -1 };
+        out.leader_epoch = i32::try_from(partition.round).unwrap_or(i32::MAX);
+        out.replica_nodes.clear();
+        out.offline_replicas.clear();
+        let reassigned = partition.change.is_some().then(|| replicas(partition));
+        for &replica in reassigned.as_deref().unwrap_or(&partition.replicas) {
+            out.replica_nodes.push(replica.as_wire());
+            if !self.isr.is_live(replica) {
+                out.offline_replicas.push(replica.as_wire());
+            }
         }
+        out.isr_nodes.clear();
+        self.isr.each_in_sync(key, partition, |replica| out.isr_nodes.push(replica.as_wire()));
     }
 }
 
