@@ -197,6 +197,28 @@ pub(crate) fn java_driver() -> String {
     format!("{}:{jars}", dir.display())
 }
 
+/// Fetches the tests of Kafka Streams, in the oracle's version. Returns a complete class path.
+pub(crate) fn streams_tests() -> String {
+    let pom = include_str!("../oracle/pom.xml");
+    let version = pom.split('<').find_map(|tag| tag.strip_prefix("kafka.version>"));
+    let version = version.expect("the oracle's version");
+    let artifacts = [
+        format!("org.apache.kafka:kafka-streams:{version}:jar:test"),
+        format!("org.apache.kafka:kafka-streams:{version}:jar:test-fixtures"),
+        format!("org.apache.kafka:kafka-clients:{version}:jar:test-fixtures"),
+    ];
+    let dir = once("streams-tests", &artifacts.concat(), |dir| {
+        for artifact in &artifacts {
+            let mut maven = Command::new("mvn");
+            maven.args(["-q", "-B", "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy"]);
+            maven.arg(format!("-Dartifact={artifact}"));
+            maven.arg(format!("-DoutputDirectory={}", dir.display()));
+            run(maven.current_dir(dir), "Maven cannot fetch a jar (is the repository reachable?)");
+        }
+    });
+    format!("{}:{}/*", java(), dir.display())
+}
+
 /// Unpacks Debian's kcat with librdkafka. Returns the folder that stands for `/`.
 pub(crate) fn kcat() -> PathBuf {
     debian("kcat", &["kcat", "librdkafka1", "libyajl2"])

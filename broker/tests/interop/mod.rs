@@ -39,6 +39,7 @@ mod secured;
 mod share_groups;
 mod sqs;
 mod streams;
+mod streams_smoke;
 mod suites;
 mod tools;
 mod transactions;

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
+use std::time::{Duration, Instant};
 
 use crate::interop::client::java;
 use crate::interop::install;
@@ -23,10 +24,15 @@ impl Program {
     /// Starts a class, or a source file, with its arguments. What it says and leaves behind goes to
     /// the directory.
     pub(crate) fn start(directory: &Path, args: &[&str]) -> Program {
+        Program::start_on(&install::java_driver(), directory, args)
+    }
+
+    /// As [`Program::start`], with another class path.
+    pub(crate) fn start_on(class_path: &str, directory: &Path, args: &[&str]) -> Program {
         fs::create_dir_all(directory).expect("a directory");
         let log = directory.join("log");
         let mut output = File::options().create(true).append(true).open(&log).expect("a log");
-        let mut command = java(&install::java_driver());
+        let mut command = java(class_path);
         command.arg(format!("-Djava.io.tmpdir={}", directory.display())).args(args);
         command.stdin(Stdio::null()).stderr(output.try_clone().expect("the same log"));
         let child = command.stdout(Stdio::piped()).spawn();
@@ -45,6 +51,17 @@ impl Program {
     /// The next line that it prints.
     pub(crate) fn line(&self) -> String {
         self.lines.recv_timeout(WAIT_TIMEOUT).expect("it prints another line")
+    }
+
+    /// Waits for its end, and returns the unread lines.
+    pub(crate) fn remaining_lines(&self, timeout: Duration) -> Vec<String> {
+        let deadline = Instant::now() + timeout;
+        let mut lines = Vec::new();
+        while let Ok(line) = self.lines.recv_timeout(deadline - Instant::now()) {
+            lines.push(line);
+        }
+        assert!(Instant::now() < deadline, "it did not end within {timeout:?}");
+        lines
     }
 
     /// Ends it as `kill -9` does; it must not have ended before. Returns the lines that it had
