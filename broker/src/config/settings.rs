@@ -117,7 +117,9 @@ fn expected_of<T: Value>(_: fn(&Config) -> &T, range: Option<RangeInclusive<T>>)
 const KIB: u64 = 1 << 10;
 const GIB: u64 = 1 << 30;
 const MEMORY_RANGE: RangeInclusive<ByteSize> = ByteSize(KIB)..=ByteSize(1024 * 1024 * GIB);
+const MILLISECOND: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(86_400);
 
 /// Every setting, in the order of the default file: sections stand together, plain keys first.
@@ -208,7 +210,7 @@ static GENERAL: &[Setting] = &[
     ),
     setting!(
         producer_id_expiration,
-        SECOND..=DAY * 365,
+        MILLISECOND..=DAY * 365,
         "How long the state of an inactive idempotent producer is kept."
     ),
     setting!(
@@ -339,7 +341,7 @@ static GENERAL: &[Setting] = &[
     ),
     setting!(
         storage.retention_check_interval,
-        SECOND..=DAY * 365,
+        MILLISECOND..=DAY * 365,
         "How often retention.ms and retention.bytes are enforced."
     ),
     setting!(
@@ -370,17 +372,17 @@ static GENERAL: &[Setting] = &[
     ),
     setting!(
         groups.min_session_timeout,
-        Duration::from_millis(1)..=DAY,
+        Duration::ZERO..=DAY * 365,
         "Minimum session timeout that a group member may request."
     ),
     setting!(
         groups.max_session_timeout,
-        Duration::from_millis(1)..=DAY,
+        MILLISECOND..=DAY * 365,
         "Maximum session timeout that a group member may request."
     ),
     setting!(
         groups.initial_rebalance_delay,
-        Duration::ZERO..=DAY,
+        Duration::ZERO..=DAY * 365,
         "How long the first rebalance of an empty group waits for more members."
     ),
     setting!(groups.max_size, 1..=i32::MAX as usize, "Maximum number of members in one group."),
@@ -391,12 +393,12 @@ static GENERAL: &[Setting] = &[
     ),
     setting!(
         groups.offsets_retention,
-        Duration::from_secs(60)..=DAY * 3650,
+        MINUTE..=MINUTE * i32::MAX as u32,
         "How long the committed offsets of an empty group are kept."
     ),
     setting!(
         groups.offsets_retention_check_interval,
-        Duration::from_millis(1)..=DAY,
+        MILLISECOND..=DAY * 365,
         "How often expired offsets are deleted."
     ),
     setting!(
@@ -412,12 +414,12 @@ static GENERAL: &[Setting] = &[
     ),
     setting!(
         transactions.max_timeout,
-        Duration::from_millis(1)..=DAY,
+        MILLISECOND..=DAY * 365,
         "Maximum transaction timeout that a producer may request."
     ),
     setting!(
         transactions.id_expiration,
-        SECOND..=DAY * 365,
+        MILLISECOND..=DAY * 365,
         "How long an unused transactional id is kept."
     ),
     setting!(kv.advertise, "Address of kv_listen that is advertised to clients."),

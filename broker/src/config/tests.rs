@@ -223,7 +223,7 @@ fn bad_values_name_key_value_and_what_is_expected() {
         (
             "producer_id_expiration",
             "1 week",
-            "a duration such as 500ms, 30s, 10m, 1h or 7d from 1s to 365d",
+            "a duration such as 500ms, 30s, 10m, 1h or 7d from 1ms to 365d",
         ),
         ("limits.frame_size", "1KB", "a size such as 65536, 64KiB or 100MiB from 1KiB to 1GiB"),
         (

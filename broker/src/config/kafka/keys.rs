@@ -3,6 +3,7 @@
 use synod_node::kafka_config::config_key::ConfigKey;
 
 use super::Status::{Ignored, NotNeeded, Overridden, Translated, Unresolved};
+use super::ranges::nearest_supported;
 use super::table::{self, Rule};
 use super::{Entry, Outcome, Status};
 use crate::config::aliases::KAFKA_KEYS;
@@ -44,6 +45,9 @@ fn outcome(entry: &Entry, all: &[Entry]) -> Outcome {
         Some((key, value)) if key == "acl.enabled" && value == "true" => {
             outcome.note = "the ACLs are not part of the configuration: create them again".into();
         }
+        Some(_) if nearest_supported(&entry.key, &entry.value).is_some() => {
+            outcome.note = "this is the nearest value that Synod supports".into();
+        }
         _ => {}
     }
     outcome
@@ -66,7 +70,8 @@ pub(in crate::config) fn is_key(key: &str) -> bool {
 
 fn translation(entry: &Entry, all: &[Entry]) -> Translation {
     let (listener, key) = split_listener(&entry.key);
-    let value = entry.value.trim();
+    let nearest = nearest_supported(key, &entry.value);
+    let value = nearest.as_deref().unwrap_or(entry.value.trim());
     let (rule, _) = table::rule(key).ok_or_else(|| unknown(&entry.key))?;
     let (own, value) = match rule {
         Rule::Limit(_, unset) if value == unset => {

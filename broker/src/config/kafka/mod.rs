@@ -9,6 +9,7 @@ pub(super) mod environment;
 mod import;
 mod keys;
 mod node;
+mod ranges;
 mod table;
 
 pub use import::Import;

@@ -145,7 +145,7 @@ fn what_would_open_the_broker_or_delete_records_earlier_keeps_it_from_starting()
         "log.retention.hours=8,760",
         "log.retention.ms=${env:RETENTION}",
         "log.retention.bytes=1\\\nssl.key.password=s3cr3t",
-        "offsets.retention.minutes=2147483647",
+        "offsets.retention.minutes=2147483648",
         "listeners=SSL://:9093,PLAINTEXT",
         "listeners=CONTROLLER://:9093",
         "log.dirs=\"/data\"",
@@ -368,4 +368,37 @@ fn outside_the_image_only_broker_variables_give_a_warning() {
     assert_eq!(loaded.config, Config::default());
     let [warning] = &loaded.warnings[..] else { panic!("{:?}", loaded.warnings) };
     assert!(warning.contains("(KAFKA_LOG_RETENTION_HOURS, KAFKA_NODE_ID)"), "{warning}");
+}
+
+#[test]
+fn both_ends_of_kafkas_ranges_are_accepted() {
+    let int_max = i64::from(i32::MAX);
+    for (key, least, greatest) in [
+        ("log.retention.check.interval.ms", 1, i64::MAX),
+        ("offsets.retention.check.interval.ms", 1, i64::MAX),
+        ("offsets.retention.minutes", 1, int_max),
+        ("offset.metadata.max.bytes", 0, int_max),
+        ("producer.id.expiration.ms", 1, int_max),
+        ("transactional.id.expiration.ms", 1, int_max),
+        ("transaction.max.timeout.ms", 1, int_max),
+        ("group.initial.rebalance.delay.ms", 0, int_max),
+        // Each of these two is bounded by the other's default.
+        ("group.min.session.timeout.ms", 0, 1_800_000),
+        ("group.max.session.timeout.ms", 6000, int_max),
+        ("connections.max.idle.ms", -1, i64::MAX),
+        ("max.connections", 1, int_max - 1),
+        ("max.connections.per.ip", 1, int_max - 1),
+        ("socket.request.max.bytes", 1, int_max),
+        ("queued.max.request.bytes", 0, i64::MAX),
+        ("fetch.max.bytes", 1024, int_max),
+    ] {
+        for value in [least, greatest] {
+            let config = imported(&format!("{key}={value}"));
+            synod_node::kafka_config::StaticConfigs::new(&config).expect(key);
+            load(&image(&format!("KAFKA_{}={value}", key.replace('.', "_").to_uppercase())));
+        }
+    }
+    let config = imported("log.retention.check.interval.ms=500\nconnections.max.idle.ms=-1");
+    assert_eq!(config.storage.retention_check_interval, Duration::from_millis(500));
+    assert_eq!(config.limits.idle_timeout, Duration::from_secs(365 * 86_400));
 }
