@@ -49,11 +49,11 @@ pub(super) async fn idle(config: &Config) -> Result<(), ServeError> {
     let _http = start_http(config, &metrics, &health, security.http).await?;
     let reason = "this broker was decommissioned or replaced, and serves no clients; stop it, or \
                   restart it with an empty data directory to rejoin";
-    tracing::warn!("{reason}");
     // A scale-down never removes an initial broker, so a rolling restart must wait for its return.
     health.set(match config.own_voter() {
         Some(_) => Readiness::Impaired(reason.into()),
         None => Readiness::Decommissioned(reason.into()),
     });
+    tracing::warn!("{reason}");
     std::future::pending().await
 }
