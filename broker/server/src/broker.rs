@@ -95,6 +95,8 @@ pub(crate) struct BrokerParts {
     pub(crate) image: ImageReader,
     pub(crate) controller: ControllerHandle,
     pub(crate) shards: Vec<ShardHandle>,
+    /// The shard that runs the metadata group. Its index follows those of the others.
+    pub(crate) metadata_shard: ShardHandle,
     /// Up to which image each shard has carried the metadata out.
     pub(crate) carried_out: Vec<watch::Receiver<u64>>,
     /// Where Kafka clients connect.
@@ -110,7 +112,7 @@ impl Broker {
     pub(crate) fn new(parts: BrokerParts) -> Broker {
         let limits = &parts.config.limits;
         let budget = Arc::new(Budget::new(limits.in_flight_size.bytes()));
-        let faults = parts.shards.iter().map(|_| Mutex::default()).collect();
+        let faults = (0..=parts.shards.len()).map(|_| Mutex::default()).collect();
         let (directory, kv) = (Arc::<Directory>::default(), Forwarder::default());
         let mirrors = Arc::<Hub>::default();
         let archive = Arc::<synod_archive::Hub>::default();
@@ -134,7 +136,7 @@ impl Broker {
             throttles: Throttles::new(),
             share_sessions: ShareSessions::new(&state_budgets.members),
             state_budgets,
-            watchdog: Watchdog::new(parts.shards.len()),
+            watchdog: Watchdog::new(parts.shards.len() + 1),
             parts,
             budget,
             directory,
@@ -364,10 +366,15 @@ impl Broker {
         tokio::time::timeout(timeout, all).await.unwrap_or(false)
     }
 
+    /// The shards of the partitions, and then that of the metadata group.
+    pub(crate) fn all_shards(&self) -> impl Iterator<Item = &ShardHandle> {
+        self.shards().iter().chain([&self.parts.metadata_shard])
+    }
+
     /// Where all replicas of this broker stand, the metadata group's included.
     pub(crate) async fn replica_statuses(&self) -> HashMap<PartitionKey, ReplicaStatus> {
         let mut answers = Vec::new();
-        for shard in self.shards() {
+        for shard in self.all_shards() {
             let (reply, answer) = answer();
             if shard.send(ShardRequest::Describe { reply }).await {
                 answers.push(answer);

@@ -44,7 +44,7 @@ use open::{discard_wals, open_metadata, open_storage};
 use port_thread::PortThread;
 pub use recovery::Recovery;
 pub use repair::{Repair, RepairPlan};
-use shard::{ControlParts, ControlQueues, EventLoopParts, ShardThread};
+use shard::{ControlParts, ControlQueues, Duty, EventLoopParts, ShardThread};
 use storage::Storage;
 use synod_log::data_dir::DataDirError;
 use synod_log::key::PartitionKey;
@@ -283,6 +283,7 @@ fn serve_peers(
 struct Server {
     broker: Arc<Broker>,
     shards: Vec<ShardThread>,
+    metadata_shard: ShardThread,
     storage: Storage,
     http: HttpServer,
     health: Health,
@@ -305,6 +306,7 @@ impl Server {
         let (controller, requests) = ControllerHandle::new(CONTROLLER_INBOX);
         let (handles, inboxes): (Vec<_>, Vec<_>) =
             (0..config.shards).map(|_| ShardHandle::new(SHARD_INBOX)).unzip();
+        let (metadata_handle, metadata_inbox) = ShardHandle::new(SHARD_INBOX);
         let (carried_out, carried_out_readers): (Vec<_>, Vec<_>) =
             (0..config.shards).map(|_| watch::channel(0)).unzip();
         let broker = Arc::new(Broker::new(BrokerParts {
@@ -316,6 +318,7 @@ impl Server {
             image: image.clone(),
             controller,
             shards: handles,
+            metadata_shard: metadata_handle,
             carried_out: carried_out_readers,
             kafka_address: listeners.kafka[0].address,
             presences: peers.presences(),
@@ -330,34 +333,25 @@ impl Server {
         let (control, incoming) = Inbound::control();
         let (links, presences) = (peers.control_links(), peers.presences());
         let queues = ControlQueues::new(requests, incoming, links.clone(), presences);
-        let mut control_parts = Some(ControlParts { group, config: metadata, queues });
+        let start = |index, storage: Storage, inbox, duty| {
+            let (broker, peers) = (broker.clone(), peers.clone());
+            let parts = EventLoopParts { index, broker, storage, inbox, peers, duty };
+            ShardThread::start(parts).map_err(ServeError::Thread)
+        };
+        let duty = Duty::Metadata(Box::new(ControlParts { group, config: metadata, queues }));
+        let own_storage = storage.for_metadata().map_err(ServeError::Thread)?;
+        let metadata_shard = start(config.shards, own_storage, metadata_inbox, duty)?;
         let mut shards = Vec::with_capacity(config.shards);
         for (index, (inbox, carried_out)) in inboxes.into_iter().zip(carried_out).enumerate() {
             let is_of_shard = |key: &mut PartitionKey| shard_of(*key, config.shards) == index;
-            let leftovers: Vec<_> = leftovers.extract_if(.., is_of_shard).collect();
-            let (broker, image, storage) = (broker.clone(), image.clone(), storage.clone());
-            let (control, peers) = (control_parts.take(), peers.clone());
-            let shard = ShardThread::start(index, broker.clone(), storage.clone(), move || {
-                let (links, contacts) = (peers.shard_links(index), peers.contacts());
-                EventLoopParts {
-                    index,
-                    broker,
-                    storage,
-                    leftovers,
-                    inbox,
-                    image,
-                    carried_out,
-                    links,
-                    contacts,
-                    control,
-                }
-            });
-            shards.push(shard.map_err(ServeError::Thread)?);
+            let leftovers = leftovers.extract_if(.., is_of_shard).collect();
+            let duty = Duty::Partitions { leftovers, image: image.clone(), carried_out };
+            shards.push(start(index, storage.clone(), inbox, duty)?);
         }
         let lags = serve_peers(&broker, &peers, &shards, control, links);
         metrics.set_source(Arc::new(Observer::new(broker.clone(), lags)));
         let peer_address = listeners.peer_address;
-        Ok(Server { broker, shards, storage, http, health, peers, peer_address })
+        Ok(Server { broker, shards, metadata_shard, storage, http, health, peers, peer_address })
     }
 
     /// Waits until this incarnation is registered and all its partitions are in service.
@@ -465,10 +459,10 @@ impl Server {
             }
         }
         let mut is_clean = true;
-        for shard in self.broker.shards() {
+        for shard in self.broker.all_shards() {
             is_clean &= shard.stop().await;
         }
-        for shard in self.shards {
+        for shard in self.shards.into_iter().chain([self.metadata_shard]) {
             shard.join();
         }
         if let Err(error) = self.storage.journal.close() {

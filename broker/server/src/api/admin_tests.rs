@@ -54,6 +54,7 @@ pub(super) async fn with_shards<T>(
         image,
         controller: controller.clone(),
         shards: Vec::new(),
+        metadata_shard: crate::handles::shard::ShardHandle::new(1).0,
         carried_out,
         kafka_address: address(9092),
         presences: watch::channel([(synod_paxos::NodeId(2), Default::default())].into()).1,

@@ -1,5 +1,5 @@
 //! Responses that list many partitions are built off the shard's thread. That thread also serves
-//! producers and sends heartbeats, so a long listing there could cause a failover.
+//! producers and followers, which a long listing there would delay.
 
 use std::future::pending;
 use std::panic::resume_unwind;

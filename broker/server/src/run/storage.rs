@@ -1,6 +1,7 @@
 //! The storage that all shards share: data directory, journal and sync thread pool.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::{Arc, Mutex};
 
 use synod_log::data_dir::DataDir;
@@ -13,6 +14,9 @@ use synod_node::shard::{CompactionTurn, CopyBudgets};
 
 use super::shard::bandwidth::Bandwidth;
 use super::shard::group_commit::GroupCommits;
+
+/// The most bytes in each WAL file of the metadata group, which writes little.
+const METADATA_WAL_SIZE: u64 = 256 << 10;
 
 /// The data directory in use; shared by all shards.
 #[derive(Clone, Debug)]
@@ -33,10 +37,17 @@ pub(super) struct Storage {
 }
 
 impl Storage {
+    /// The same with sync threads of its own, so that the metadata log waits for no other log.
+    pub(super) fn for_metadata(&self) -> io::Result<Storage> {
+        // One thread is for maintenance.
+        Ok(Storage { pool: Arc::new(SyncPool::spawn(2)?), ..self.clone() })
+    }
+
     /// A shard's WAL, without files as yet.
     pub(super) fn new_wal(&self, shard: usize, config: &Config) -> Wal {
         let (device, dir) = (self.data_dir.storage().clone(), self.data_dir.wal_path());
         let size = if self.uses_wal { config.storage.carrier_size.0 } else { 0 };
+        let size = if shard == config.shards { size.min(METADATA_WAL_SIZE) } else { size };
         Wal::new(device, &dir, shard, self.wal_salt, size)
             .with_memory_limit(config.wal_memory_size())
     }

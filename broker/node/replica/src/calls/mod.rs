@@ -138,7 +138,8 @@ impl Calls {
         for (at, route) in parts.routes.iter().enumerate() {
             assert!(parts.routes[..at].iter().all(|it| it.kind != route.kind), "kinds are unique");
         }
-        let queues = (0..parts.shard_count).map(|_| Mutex::default()).collect();
+        // The last one is for a shard that runs only the metadata group.
+        let queues = (0..=parts.shard_count).map(|_| Mutex::default()).collect();
         let pending = Mutex::new(Pending::new(u128::from_be_bytes(parts.incarnation.0) as u64));
         Calls(Arc::new(Shared {
             parts,
@@ -201,7 +202,7 @@ impl Calls {
     }
 
     pub fn shard_count(&self) -> usize {
-        self.0.queues.len()
+        self.0.parts.shard_count
     }
 
     pub fn incarnation(&self) -> IncarnationId {
@@ -271,7 +272,7 @@ impl Calls {
     }
 
     fn shard_of(&self, key: PartitionKey) -> usize {
-        shard_of(key, self.0.queues.len().max(1))
+        shard_of(key, self.0.parts.shard_count.max(1))
     }
 }
 

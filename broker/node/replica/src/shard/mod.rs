@@ -112,6 +112,7 @@ pub struct Place {
     pub broker: BrokerId,
     /// The broker's current incarnation.
     pub incarnation: IncarnationId,
+    /// Equal to `shard_count` for a shard that owns no partition and only runs the metadata group.
     pub shard: usize,
     pub shard_count: usize,
 }

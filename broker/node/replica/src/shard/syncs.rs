@@ -50,7 +50,10 @@ impl Shard {
         for (key, job) in jobs.drain(..) {
             self.syncs.overlapped.take_if(|it| *it == key);
             let usual_size = || self.partitions.get(&key).map_or(0, |it| it.average_sync_size());
-            match sync_target(&job, usual_size, several, self.syncs.bottleneck) {
+            // The metadata log must not wait for a group of other logs.
+            let bottleneck =
+                if key == METADATA_KEY { Bottleneck::None } else { self.syncs.bottleneck };
+            match sync_target(&job, usual_size, several, bottleneck) {
                 SyncTarget::Segment => self.outputs.syncs.push(Sync::Log(key, job)),
                 // No peer can repair a single broker's metadata, which the broker needs to start.
                 SyncTarget::Wal if key == METADATA_KEY => self.wal.add(key, job.with_two_copies()),

@@ -34,7 +34,7 @@ use crate::handles::image::ImageReader;
 use crate::handles::shard::ToShard;
 use crate::health::watchdog::ShardProgress;
 use crate::limits::{REPLICA_TICK, SHARD_TIME_SLICE, SHARD_TURN, SHARD_TURN_MESSAGES};
-use crate::peers::{Contacts, Links};
+use crate::peers::{Contacts, Links, Peers};
 use crate::run::storage::Storage;
 
 /// The arguments of [`EventLoop::new`].
@@ -43,18 +43,34 @@ pub(in crate::run) struct EventLoopParts {
     pub(in crate::run) index: usize,
     pub(in crate::run) broker: Arc<Broker>,
     pub(in crate::run) storage: Storage,
-    /// This shard's partitions whose directories were found at startup.
-    pub(in crate::run) leftovers: Vec<PartitionKey>,
     pub(in crate::run) inbox: mpsc::Receiver<ToShard>,
-    pub(in crate::run) image: ImageReader,
-    /// Publishes the metadata offset up to which this shard has opened, changed and closed
-    /// partitions.
-    pub(in crate::run) carried_out: watch::Sender<u64>,
+    pub(in crate::run) peers: Peers,
+    pub(in crate::run) duty: Duty,
+}
+
+/// What a shard runs.
+#[derive(Debug)]
+pub(in crate::run) enum Duty {
+    Partitions {
+        /// This shard's partitions whose directories were found at startup.
+        leftovers: Vec<PartitionKey>,
+        image: ImageReader,
+        /// Publishes the metadata offset up to which this shard has opened, changed and closed
+        /// partitions.
+        carried_out: watch::Sender<u64>,
+    },
+    /// The metadata group, with the heartbeats and the controller. Its thread serves no client and
+    /// writes to no other log, so that load cannot make this broker look lost.
+    Metadata(Box<ControlParts>),
+}
+
+/// What only the shards of partitions have.
+#[derive(Debug)]
+struct PartitionChannels {
+    image: ImageReader,
+    carried_out: watch::Sender<u64>,
     /// Links to the corresponding shard of the other brokers.
-    pub(in crate::run) links: Links,
-    pub(in crate::run) contacts: Arc<Contacts>,
-    /// Set only for the shard that runs the metadata group.
-    pub(in crate::run) control: Option<ControlParts>,
+    links: Links,
 }
 
 /// A single-threaded event loop around one shard.
@@ -65,9 +81,7 @@ pub(super) struct EventLoop {
     pub(super) shard: Shard,
     pub(super) storage: Storage,
     pub(super) inbox: mpsc::Receiver<ToShard>,
-    image: ImageReader,
-    carried_out: watch::Sender<u64>,
-    links: Links,
+    channels: Option<PartitionChannels>,
     contacts: Arc<Contacts>,
     control: Option<ControlQueues>,
     pub(super) events: Arc<Events>,
@@ -79,11 +93,15 @@ pub(super) struct EventLoop {
 impl EventLoop {
     pub(super) fn new(parts: EventLoopParts) -> EventLoop {
         let EventLoopParts { index, broker, storage, .. } = parts;
-        let (control, queues) = match parts.control {
-            Some(ControlParts { group, config, queues }) => {
-                (Some(Control::new(group, config)), Some(queues))
+        let (leftovers, channels, control, queues) = match parts.duty {
+            Duty::Partitions { leftovers, image, carried_out } => {
+                let links = parts.peers.shard_links(index);
+                (leftovers, Some(PartitionChannels { image, carried_out, links }), None, None)
             }
-            None => (None, None),
+            Duty::Metadata(control) => {
+                let ControlParts { group, config, queues } = *control;
+                (Vec::new(), None, Some(Control::new(group, config)), Some(queues))
+            }
         };
         let place = Place {
             broker: broker.id(),
@@ -110,7 +128,7 @@ impl EventLoop {
             compaction_turn: storage.compaction_turn.clone(),
             copy_budgets: storage.copy_budgets.clone(),
             producer_budget: broker.state_budgets().producers.clone(),
-            leftovers: parts.leftovers,
+            leftovers,
             kinds: kinds(&broker),
             attached: attached(&broker),
             calls: broker.calls().clone(),
@@ -125,10 +143,8 @@ impl EventLoop {
             shard,
             storage,
             inbox: parts.inbox,
-            image: parts.image,
-            carried_out: parts.carried_out,
-            links: parts.links,
-            contacts: parts.contacts,
+            channels,
+            contacts: parts.peers.contacts(),
             control: queues,
             events: Arc::default(),
             syncs: Syncs::default(),
@@ -142,7 +158,8 @@ impl EventLoop {
     /// A write or sync failed permanently. It is no longer known which data is durable, so the
     /// process must exit without sending further responses.
     pub(super) async fn run(mut self) -> Result<(), PartitionError> {
-        let (mut images, mut ticks) = (pin!(images(self.image.clone())), pin!(ticks()));
+        let reader = self.channels.as_ref().map(|channels| channels.image.clone());
+        let (mut images, mut ticks) = (pin!(images(reader)), pin!(ticks()));
         let (mut events, mut messages) = (Vec::new(), Vec::new());
         let mut only_follows = false;
         let (mut turn_began, mut busy) = (Instant::now(), Duration::ZERO);
@@ -153,7 +170,7 @@ impl EventLoop {
                 continue;
             }
             // Under constant input the `select!` below never waits. Yield explicitly, or this
-            // thread's connections and links, and so the heartbeats, would starve.
+            // thread's connections and links would starve.
             busy += turn_began.elapsed();
             if busy >= SHARD_TIME_SLICE {
                 busy = Duration::ZERO;
@@ -263,8 +280,8 @@ impl EventLoop {
     /// Sends the turn's messages, and starts its journal writes, syncs and background work.
     fn carry_out(&mut self) {
         let outputs = self.shard.outputs();
-        for (to, messages) in outputs.messages.drain(..) {
-            self.links.send(to, messages);
+        if let Some(channels) = &self.channels {
+            outputs.messages.drain(..).for_each(|(to, messages)| channels.links.send(to, messages));
         }
         if let Some(control) = &self.control {
             outputs.control_messages.drain(..).for_each(|(to, it)| control.send(to, it));
@@ -289,8 +306,10 @@ impl EventLoop {
         // Clients wait for the syncs, so those get the idle cores first.
         self.start_syncs();
         work.into_iter().for_each(|work| self.start_work(work));
-        if let Some(end) = self.shard.carried_out() {
-            self.carried_out.send_if_modified(|told| {
+        if let Some(channels) = &self.channels
+            && let Some(end) = self.shard.carried_out()
+        {
+            channels.carried_out.send_if_modified(|told| {
                 let is_news = *told < end;
                 *told = end;
                 is_news
@@ -331,8 +350,8 @@ fn run(work: Work, storage: &Storage) -> Done {
 }
 
 /// The published images. Unlike a future in each turn, a stream stays registered between turns.
-fn images(reader: ImageReader) -> impl Stream<Item = Arc<MetadataImage>> {
-    unfold(reader, async |mut it| Some((it.changed().await?, it))).fuse()
+fn images(reader: Option<ImageReader>) -> impl Stream<Item = Arc<MetadataImage>> {
+    unfold(reader, async |mut it| Some((it.as_mut()?.changed().await?, it))).fuse()
 }
 
 fn ticks() -> impl Stream {

@@ -11,5 +11,5 @@ mod thread;
 mod write_policy;
 
 pub(super) use control::{ControlParts, ControlQueues};
-pub(super) use event_loop::EventLoopParts;
+pub(super) use event_loop::{Duty, EventLoopParts};
 pub(super) use thread::ShardThread;

@@ -53,6 +53,7 @@ impl EventLoop {
 
     /// Starts the turn's syncs, or keeps a single one for [`EventLoop::sync_here`].
     pub(super) fn start_syncs(&mut self) {
+        let sends_heartbeats = self.shard.control().is_some();
         let (bottleneck, syncs) = (self.shard.bottleneck(), &mut self.shard.outputs().syncs);
         if syncs.is_empty() {
             return;
@@ -61,6 +62,7 @@ impl EventLoop {
         let is_alone = syncs.len() == 1 && self.syncs.out == 0;
         if self.syncs.times.choose(is_alone, bottleneck.is_small(size as u64), Instant::now())
             == SyncThread::Shard
+            && !sends_heartbeats
         {
             self.syncs.lone = syncs.pop_if(|it| !matches!(it, Sync::Group(_)));
         }

@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio::task::LocalSet;
 use tokio_util::task::TaskTracker;
 
-use super::event_loop::{EventLoop, EventLoopParts};
+use super::event_loop::{Duty, EventLoop, EventLoopParts};
 use crate::broker::Broker;
 use crate::clients::{self, Accepted};
 use crate::limits::{LONG_TURN, SHARD_BLOCKING_THREADS};
@@ -43,16 +43,18 @@ pub(in crate::run) struct ShardThread {
 }
 
 impl ShardThread {
-    /// Starts the thread and calls `parts` on it.
+    /// Starts the thread.
     ///
     /// # Errors
     /// The system cannot create a thread.
-    pub(in crate::run) fn start(
-        index: usize,
-        broker: Arc<Broker>,
-        storage: Storage,
-        parts: impl FnOnce() -> EventLoopParts + Send + 'static,
-    ) -> io::Result<ShardThread> {
+    pub(in crate::run) fn start(parts: EventLoopParts) -> io::Result<ShardThread> {
+        let index = parts.index;
+        let broker = parts.broker.clone();
+        let storage = parts.storage.clone();
+        let name = match parts.duty {
+            Duty::Partitions { .. } => format!("shard-{index}"),
+            Duty::Metadata(_) => "metadata".to_owned(),
+        };
         let (connections, accepted) = mpsc::channel(ACCEPTED_QUEUE);
         let (peers, introduced) = mpsc::channel(INTRODUCED_QUEUE);
         let tracker = TaskTracker::new();
@@ -60,26 +62,25 @@ impl ShardThread {
         // Send the runtime after the thread has started. If the closure owned it, a failed spawn
         // would drop it in this async context, which panics.
         let (give, given) = std::sync::mpsc::sync_channel::<Runtime>(1);
-        let thread =
-            std::thread::Builder::new().name(format!("shard-{index}")).spawn(move || {
-                let Ok(runtime) = given.recv() else { return };
-                let (local, id) = (LocalSet::new(), broker.id());
-                let timer = TaskTimer { broker: broker.clone() };
-                local.spawn_local(read_peers(introduced, timer.clone()));
-                local.spawn_local(serve_connections(accepted, timer.clone(), serving));
-                let shard = async move { EventLoop::new(parts()).run().await };
-                let shard = local.spawn_local(timer.run(shard));
-                match runtime.block_on(local.run_until(shard)) {
-                    Ok(Ok(())) => {}
-                    Ok(Err(PartitionError::Refused(it))) if it == AdminError::released(id) => {
-                        removed::end(id, broker.config())
-                    }
-                    // The cluster rejected this broker. Its storage is intact, so do not mark it.
-                    Ok(Err(error @ PartitionError::Refused(_))) => end(&error.to_string()),
-                    Ok(Err(error)) => die(&storage, &error.to_string()),
-                    Err(panic) => die(&storage, &format!("shard {index} panicked: {panic}")),
+        let thread = std::thread::Builder::new().name(name).spawn(move || {
+            let Ok(runtime) = given.recv() else { return };
+            let (local, id) = (LocalSet::new(), broker.id());
+            let timer = TaskTimer { broker: broker.clone() };
+            local.spawn_local(read_peers(introduced, timer.clone()));
+            local.spawn_local(serve_connections(accepted, timer.clone(), serving));
+            let shard = async move { EventLoop::new(parts).run().await };
+            let shard = local.spawn_local(timer.run(shard));
+            match runtime.block_on(local.run_until(shard)) {
+                Ok(Ok(())) => {}
+                Ok(Err(PartitionError::Refused(it))) if it == AdminError::released(id) => {
+                    removed::end(id, broker.config())
                 }
-            })?;
+                // The cluster rejected this broker. Its storage is intact, so do not mark it.
+                Ok(Err(error @ PartitionError::Refused(_))) => end(&error.to_string()),
+                Ok(Err(error)) => die(&storage, &error.to_string()),
+                Err(panic) => die(&storage, &format!("shard {index} panicked: {panic}")),
+            }
+        })?;
         let runtime = runtime::new(&format!("blocking-{index}"), SHARD_BLOCKING_THREADS)?;
         give.send(runtime).map_err(io::Error::other)?;
         Ok(ShardThread { connections, peers, tracker, thread })
