@@ -60,7 +60,8 @@ pub(crate) const SHARD_TURN: usize = 256;
 /// A turn stops taking input once it has this many replication messages from other brokers.
 pub(crate) const SHARD_TURN_MESSAGES: usize = 1024;
 
-/// Total time of turns after which a shard's event loop yields to the thread's other tasks.
+/// Time after which a shard's event loop, or all its client connections together, yield to the
+/// thread's other tasks.
 pub(crate) const SHARD_TIME_SLICE: Duration = Duration::from_millis(5);
 
 /// A task that runs this long on a shard's thread without yielding is recorded in the metrics.

@@ -8,6 +8,7 @@ pub(super) mod group_commit;
 mod kinds;
 mod syncs;
 mod thread;
+mod time_slices;
 mod write_policy;
 
 pub(super) use control::{ControlParts, ControlQueues};

@@ -15,9 +15,10 @@ use tokio::task::LocalSet;
 use tokio_util::task::TaskTracker;
 
 use super::event_loop::{Duty, EventLoop, EventLoopParts};
+use super::time_slices::TimeSlices;
 use crate::broker::Broker;
 use crate::clients::{self, Accepted};
-use crate::limits::{LONG_TURN, SHARD_BLOCKING_THREADS};
+use crate::limits::{LONG_TURN, SHARD_BLOCKING_THREADS, SHARD_TIME_SLICE};
 use crate::output::{self, Stream};
 use crate::peers::Introduced;
 use crate::run::storage::Storage;
@@ -116,6 +117,8 @@ async fn serve_connections(
     timer: TaskTimer,
     tracker: TaskTracker,
 ) {
+    let slices = TimeSlices::new(SHARD_TIME_SLICE);
+    tokio::task::spawn_local(slices.clone().renew());
     let mut arrived = Vec::new();
     while accepted.recv_many(&mut arrived, ACCEPTED_TURN).await > 0 {
         for accepted in arrived.drain(..) {
@@ -124,7 +127,7 @@ async fn serve_connections(
                 let _check = cfg!(debug_assertions).then(synod_log::waiting::forbid);
                 connection.as_mut().poll(cx)
             });
-            tracker.spawn_local(timer.clone().run(serve));
+            tracker.spawn_local(slices.clone().run(timer.clone().run(serve)));
         }
         tokio::task::yield_now().await;
     }
