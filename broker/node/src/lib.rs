@@ -32,6 +32,7 @@
 //! | [`state_log`] | turns requests into records, and responds when they are decided |
 //! | [`messages`] | messages between brokers |
 //! | [`clock`] | the time, checked against the peers' clocks and guarded against jumps |
+//! | [`device`] | the write mode, and how much work the disk gets |
 //! | [`memory`] | memory budgets for state that clients create |
 //! | [`config`] | broker settings and their defaults |
 
@@ -45,6 +46,6 @@ pub use synod_groups::{groups, transactions};
 pub use synod_kv as kv;
 pub use synod_queues::{deduplication, queues, schedule};
 pub use synod_replica::{
-    attached, calls, compaction, device_budget, directory, host, memory, messages, metadata_quorum,
-    partition, shard, topic_metrics,
+    attached, calls, compaction, device, device_budget, directory, host, memory, messages,
+    metadata_quorum, partition, shard, topic_metrics,
 };

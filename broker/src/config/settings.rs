@@ -360,6 +360,11 @@ static GENERAL: &[Setting] = &[
         )
     },
     setting!(
+        storage.wal_bypass,
+        "When batches bypass the WAL, which saves bandwidth and takes more disk operations. auto: \
+         while a network volume is saturated."
+    ),
+    setting!(
         groups.offsets_partitions,
         1..=10_000,
         "Number of partitions of __consumer_offsets. Applies when the topic is created."

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use synod_client::security::subject;
+use synod_node::config::WalBypass;
 use synod_wire::security::{Mechanism, Protocol};
 
 use super::{
@@ -43,6 +44,7 @@ parsed! {
     ReplicaSelector => ReplicaSelector::RACK_AWARE;
     LogLevel => "error, warn, info, debug or trace";
     LogFormat => "text or json";
+    WalBypass => "auto, always or never";
     ClientAuth => "none, requested or required";
     PeerTls => "off, accept, dial or require";
     Protocol => "PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL";

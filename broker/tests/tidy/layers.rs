@@ -90,8 +90,8 @@ const MODULES: &[(&str, &[&str])] = &[
     (
         "broker/node/replica/src/",
         &[
-            "compaction device_budget messages topic_metrics write_policy",
-            "memory",
+            "compaction messages topic_metrics write_policy",
+            "device memory",
             "partition",
             "directory",
             "calls",

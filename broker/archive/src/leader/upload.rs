@@ -214,7 +214,7 @@ impl Leader {
             archive.sleep(due_ms.saturating_sub(archive.now().mono_ms)).await;
             let began_ms = archive.now().mono_ms;
             archive.blocking(move || log.load_in_background(from, size)).await?;
-            *due_ms = budget.charge(began_ms, archive.now().mono_ms);
+            *due_ms = budget.charge_step(size as u64, began_ms, archive.now().mono_ms);
         }
         Ok(())
     }

@@ -7,7 +7,7 @@
 pub mod attached;
 pub mod calls;
 pub mod compaction;
-pub mod device_budget;
+pub mod device;
 pub mod directory;
 pub mod host;
 pub mod memory;
@@ -19,3 +19,6 @@ pub mod shard;
 pub mod testing;
 pub mod topic_metrics;
 mod write_policy;
+
+/// The earlier name.
+pub use device as device_budget;

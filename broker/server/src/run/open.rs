@@ -88,7 +88,6 @@ pub(super) fn open_storage(
         uses_wal,
         compaction_turn: CompactionTurn::default(),
         copy_budgets: CopyBudgets::default(),
-        bandwidth: Arc::default(),
     };
     Ok((storage, partitions))
 }

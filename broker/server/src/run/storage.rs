@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use synod_log::data_dir::DataDir;
 use synod_log::journal::{Journal, PartitionDurable};
@@ -12,7 +12,6 @@ use synod_log::wal::Wal;
 use synod_node::config::Config;
 use synod_node::shard::{CompactionTurn, CopyBudgets};
 
-use super::shard::bandwidth::Bandwidth;
 use super::shard::group_commit::GroupCommits;
 
 /// The most bytes in each WAL file of the metadata group, which writes little.
@@ -33,7 +32,6 @@ pub(super) struct Storage {
     pub(super) uses_wal: bool,
     pub(super) compaction_turn: CompactionTurn,
     pub(super) copy_budgets: CopyBudgets,
-    pub(super) bandwidth: Arc<Mutex<Bandwidth>>,
 }
 
 impl Storage {

@@ -27,7 +27,7 @@ use synod_wire::security::Protocol;
 pub use transactions::TransactionConfig;
 pub use units::{
     ByteSize, ClientAuth, Cluster, HostPort, LogFormat, LogLevel, NotAValue, PeerTls,
-    ReplicaSelector, Seed, Voter, parse_duration, show_duration,
+    ReplicaSelector, Seed, Voter, WalBypass, parse_duration, show_duration,
 };
 
 /// Everything an operator can set.
@@ -166,6 +166,8 @@ pub struct Storage {
     pub sync_threads: usize,
     /// Size of each of the two files per shard of the shared WAL; 0 turns the WAL off.
     pub carrier_size: ByteSize,
+    /// When batches bypass the WAL to save bandwidth.
+    pub wal_bypass: WalBypass,
 }
 
 /// What is logged, and how.
@@ -265,6 +267,7 @@ impl Default for Storage {
             stall_timeout: Duration::from_secs(2),
             retention_check_interval: Duration::from_secs(5 * 60),
             sync_threads: 8,
+            wal_bypass: WalBypass::Auto,
             carrier_size: ByteSize(32 * MIB),
         }
     }

@@ -357,3 +357,15 @@ words! {
         Json = "json"
     }
 }
+
+words! {
+    /// When the larger of the small syncs go to their segments, and not to the shared WAL.
+    WalBypass {
+        /// While a network volume is at the limit of its bandwidth.
+        Auto = "auto",
+        /// Whatever the disk does.
+        Always = "always",
+        /// The WAL takes all that it can.
+        Never = "never"
+    }
+}

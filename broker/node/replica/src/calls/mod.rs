@@ -47,7 +47,7 @@ use synod_paxos::NodeId;
 pub use trim::Trim;
 pub use typed::Call;
 
-use crate::device_budget::DeviceBudget;
+use crate::device::DeviceBudget;
 use crate::directory::Directory;
 use crate::messages::ControlMessage;
 use crate::partition::{AppendRequest, DeleteReply, MemoryShare, Partition, PartitionView};

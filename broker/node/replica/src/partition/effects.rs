@@ -14,8 +14,6 @@ use crate::messages::PartitionMessage;
 /// Work that partitions request from their shard, collected over one turn of the shard's loop.
 #[derive(Debug, Default)]
 pub struct Effects {
-    /// Set by the shard if larger reads could flood a follower's device.
-    pub(crate) paced_size: Option<u64>,
     /// To be made durable in the journal, in this order.
     pub journal: Vec<JournalRecord>,
     /// Durability marks that no response waits for.

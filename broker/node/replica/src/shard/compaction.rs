@@ -17,7 +17,7 @@ use super::leadership::InFlight;
 use super::{Shard, Work};
 use crate::calls::Task;
 use crate::compaction::{Goal, Pass, PassStep};
-use crate::device_budget::DeviceBudget;
+use crate::device::DeviceBudget;
 use crate::partition::{Partition, PartitionError};
 
 /// While clients write, the step size is divided by this.
@@ -112,7 +112,9 @@ impl Pace {
         now_ms: u64,
     ) -> Option<usize> {
         let is_busy = budget.is_some_and(|it| it.is_busy(now_ms));
-        let charge = || budget.map_or(now_ms, |it| it.charge(self.began_ms, now_ms));
+        let charge = || {
+            budget.map_or(now_ms, |it| it.charge_step(self.step_size as u64, self.began_ms, now_ms))
+        };
         let rested_ms = *self.rested_ms.get_or_insert_with(charge);
         // Each byte is read, and most are written again. The limit may change meanwhile.
         let least_ms = 2000 * self.step_size as u64 / config.size_per_second.max(1);
@@ -333,7 +335,7 @@ mod tests {
     #[test]
     fn pass_runs_at_the_io_limit_with_or_without_client_writes() {
         let busy = DeviceBudget::default();
-        busy.note_client_write(10_000);
+        busy.note_client_writes(1 << 30, 10_000);
         for budget in [None, Some(&busy)] {
             let mut pace = Pace::default();
             let steps = (0..10_000).filter_map(|now| pace.poll_step(&limited(16_000), budget, now));

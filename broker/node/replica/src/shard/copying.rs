@@ -90,8 +90,6 @@ pub(super) struct Copier {
     copies: BTreeMap<(bool, PartitionKey), Transfer>,
     /// Queued copy requests from other brokers' adding replicas.
     questions: VecDeque<(NodeId, PartitionMessage)>,
-    /// Clients wrote in this turn.
-    pub(super) is_busy: bool,
     pub(super) next_timer_ms: Option<u64>,
 }
 
@@ -127,7 +125,6 @@ impl Copier {
     ) -> Option<PartitionMessage> {
         let key = message.key;
         match &message.message {
-            Message::Accept(_) => self.is_busy = true,
             Message::Learn(_) => {
                 match self.questions.iter_mut().find(|(who, it)| (*who, it.key) == (from, key)) {
                     Some((_, older)) => *older = message,
@@ -201,10 +198,7 @@ impl Shard {
 
     /// Serves and sends copy requests as far as the budgets allow.
     pub(super) fn copy(&mut self, now: Now) -> Result<(), PartitionError> {
-        if std::mem::take(&mut self.copier.is_busy) {
-            self.calls().device_budget().note_client_write(now.mono_ms);
-        }
-        let is_busy = self.calls().device_budget().is_busy(now.mono_ms);
+        let is_busy = self.disk_jobs.is_device_busy;
         self.copier.next_timer_ms =
             [self.give(is_busy, now)?, self.take(is_busy, now)?].into_iter().flatten().min();
         Ok(())

@@ -8,7 +8,7 @@ use synod_cluster::reply::Reply;
 use synod_cluster::state_log::{Now, Request};
 use synod_log::ProducerState;
 use synod_log::key::PartitionKey;
-use synod_paxos::NodeId;
+use synod_paxos::{Message, NodeId};
 
 use super::Shard;
 use crate::messages::{ControlMessage, PartitionMessage};
@@ -82,7 +82,7 @@ impl Shard {
     /// Queues batches, so that each partition appends them together at the end of the turn.
     fn gather_appends(&mut self, request: AppendRequest) {
         let AppendRequest { items, acks, reply, share } = request;
-        self.copier.is_busy = true;
+        self.disk_jobs.client_size += items.iter().map(|item| item.batch.size()).sum::<usize>();
         let slots = PendingAppend::slots(items.len(), reply, share);
         let produced = iter::zip(items, slots).map(|(item, slot)| Produced { item, acks, slot });
         self.appends.extend(produced);
@@ -137,6 +137,9 @@ impl Shard {
     ) -> Result<(), PartitionError> {
         for message in messages {
             let Some(message) = self.copier.pass(from, message) else { continue };
+            if let Message::Accept(_) = message.message {
+                self.disk_jobs.client_size += message.payload_size();
+            }
             let key = message.key;
             let handle = |it: &mut Partition| it.handle_message(from, message, &mut self.effects);
             match self.partitions.visit(key, handle) {

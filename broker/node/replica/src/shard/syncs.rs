@@ -7,6 +7,7 @@ use synod_log::jobs::{SyncDone, SyncJob};
 use synod_log::key::PartitionKey;
 
 use super::{Shard, Sync, Work};
+use crate::device::SyncSample;
 use crate::metadata_quorum::METADATA_KEY;
 use crate::partition::PartitionError;
 use crate::write_policy::{Bottleneck, SyncTarget, group_size, sync_target};
@@ -23,8 +24,14 @@ pub(super) struct Syncs {
 }
 
 impl Shard {
-    pub fn set_bottleneck(&mut self, bottleneck: Bottleneck, has_slow_syncs: bool) {
-        self.calls().device_budget().set_slow(has_slow_syncs);
+    /// Takes the measurements of a sync that has ended, which may change the write mode.
+    pub fn note_sync(&mut self, sample: SyncSample) {
+        let bypass = self.configs.broker.storage.wal_bypass;
+        self.syncs.bottleneck = self.calls().device_budget().handle_sync(sample, bypass);
+    }
+
+    /// Overrides the write mode until the next [`Shard::note_sync`].
+    pub fn set_bottleneck(&mut self, bottleneck: Bottleneck, _has_slow_syncs: bool) {
         self.syncs.bottleneck = bottleneck;
     }
 

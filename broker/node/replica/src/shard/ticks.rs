@@ -56,6 +56,7 @@ impl Shard {
             self.inbox.calls().handle_tick();
         }
         self.hosts.handle_tick(now);
+        self.report_client_writes(now.mono_ms);
         if self.clock.ticks.is_multiple_of(DATA_TICKS) && !self.clock.has_more() {
             let since = std::mem::replace(&mut self.clock.replicas_ticked_ms, now.mono_ms);
             self.begin_replica_tick(|node| heard(node, since));

@@ -11,6 +11,7 @@ use synod_log::{Log, LogError};
 
 use crate::calls::Task;
 use crate::compaction::{Pass, PassStep};
+use crate::device::SyncKind;
 use crate::host::{Load, Loaded};
 use crate::metadata_quorum::{MetadataConfig, OpenedMetadata, open_metadata};
 use crate::partition::open::{OpenError, Opened, Past, ToOpen, open_partitions};
@@ -92,10 +93,16 @@ impl Sync {
 
     /// Whether its bytes go to the WAL, or are few enough to overwrite preallocated zeros.
     pub fn is_written_twice(&self) -> bool {
+        matches!(self.kind(), SyncKind::Wal | SyncKind::Small)
+    }
+
+    pub fn kind(&self) -> SyncKind {
+        let size = self.size() as u64;
         match self {
-            Sync::Log(_, job) => Bottleneck::None.is_small(job.size() as u64),
-            Sync::Round(_) => true,
-            Sync::Group(_) | Sync::Change(..) => false,
+            Sync::Round(_) => SyncKind::Wal,
+            Sync::Log(..) if Bottleneck::None.is_small(size) => SyncKind::Small,
+            Sync::Group(_) => SyncKind::Group { size },
+            Sync::Log(..) | Sync::Change(..) => SyncKind::Large,
         }
     }
 

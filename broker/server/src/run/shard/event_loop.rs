@@ -262,9 +262,8 @@ impl EventLoop {
 
     pub(super) fn handle_event(&mut self, event: Event) -> Result<(), PartitionError> {
         match event {
-            Event::Synced { report, is_written_twice } => {
-                let is_of_wal = matches!(report.result, Ok(Done::Wal(_)));
-                self.note_sync(report.took, is_of_wal, is_written_twice);
+            Event::Synced { report, kind } => {
+                self.note_sync(kind, report.took);
                 self.broker.metrics().syncs.record(report.took);
                 self.shard.handle_done(report.result?)
             }

@@ -5,6 +5,7 @@ use std::task::{Poll, Waker};
 
 use synod_log::journal::{JournalError, JournalRecord};
 use synod_log::sync::{JobPanicked, JobReport};
+use synod_node::device::SyncKind;
 use synod_node::shard::Done;
 
 use super::group_commit::GroupCommit;
@@ -13,7 +14,7 @@ use super::group_commit::GroupCommit;
 #[derive(Debug)]
 pub(super) enum Event {
     /// A sync returned.
-    Synced { report: JobReport<Done>, is_written_twice: bool },
+    Synced { report: JobReport<Done>, kind: SyncKind },
     /// The shard's sync group may begin.
     GroupCommit(Arc<GroupCommit>),
     /// Other work is done.

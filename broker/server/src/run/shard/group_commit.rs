@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use synod_log::jobs::SyncJob;
 use synod_log::key::PartitionKey;
 use synod_log::sync::{JobReport, SyncPool};
+use synod_node::device::SyncKind;
 use synod_node::shard::Done;
 
 use super::events::{Event, Events};
@@ -65,15 +66,16 @@ impl Drop for GroupCommit {
     fn drop(&mut self) {
         let (all, mut jobs, mut shards) = (self.all.clone(), Vec::new(), Vec::new());
         for (shard, group, watched) in take(&mut *lock(&self.groups)) {
-            shards.push((shard, jobs.len(), watched));
+            let size = group.iter().map(|(_, job)| job.size() as u64).sum();
+            shards.push((shard, jobs.len(), SyncKind::Group { size }, watched));
             jobs.extend(group);
         }
         let done = move |JobReport::<Vec<_>> { mut result, waited, took }| {
             all.begin_next();
-            for (shard, first, _watched) in shards.into_iter().rev() {
+            for (shard, first, kind, _watched) in shards.into_iter().rev() {
                 let own = result.as_mut().map(|it| Done::GroupSynced(it.split_off(first)));
                 let report = JobReport { result: own.map_err(|it| *it), waited, took };
-                shard.push(Event::Synced { report, is_written_twice: false });
+                shard.push(Event::Synced { report, kind });
             }
         };
         self.all.pool.submit(|| SyncJob::run_group(jobs), done);

@@ -1,6 +1,5 @@
 //! Runs a shard: one thread with the event loop and the connections assigned to it.
 
-pub(super) mod bandwidth;
 mod control;
 mod event_loop;
 mod events;

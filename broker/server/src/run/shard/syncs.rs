@@ -1,17 +1,18 @@
 //! Runs a shard's syncs, in the thread pool or inline.
 
-use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
 use synod_log::os::written_size;
 use synod_log::sync::JobReport;
+use synod_node::device::{SyncKind, SyncSample};
 use synod_node::partition::PartitionError;
-use synod_node::shard::{Bottleneck, Sync};
+use synod_node::shard::Sync;
 
 use super::event_loop::EventLoop;
 use super::events::Event;
 use super::group_commit::{GroupCommit, Jobs};
 use super::write_policy::{SyncThread, SyncTimes};
+use crate::clock::STARTED;
 
 /// The syncs of one shard.
 #[derive(Debug, Default)]
@@ -23,32 +24,15 @@ pub(super) struct Syncs {
     out: usize,
     /// The group that waits for its commit.
     group: Jobs,
-    /// Bytes of the groups that began since the last sync ended.
-    group_size: usize,
 }
 
 impl EventLoop {
     /// Handles the end of a sync, and updates the shard's view of the device.
-    pub(super) fn note_sync(&mut self, took: Duration, is_of_wal: bool, is_written_twice: bool) {
-        let Syncs { times, out, group_size, .. } = &mut self.syncs;
-        *out = out.saturating_sub(1);
-        times.note(took);
-        let mut bandwidth = self.storage.bandwidth.lock().unwrap_or_else(PoisonError::into_inner);
-        bandwidth.note_group(std::mem::take(group_size));
-        bandwidth.note_sync(took, is_written_twice);
-        if is_of_wal {
-            bandwidth.note_wal_sync(took);
-        }
-
-        let is_slow = bandwidth.is_remote().unwrap_or(times.are_slow());
-        let is_queued =
-            bandwidth.is_remote().and(times.recent).is_some_and(|it| bandwidth.is_queued(it));
-        let bottleneck = match bandwidth.operation_size(Instant::now(), written_size()) {
-            Some(operation_size) => Bottleneck::Bandwidth { operation_size },
-            None if is_slow && !is_queued => Bottleneck::Latency,
-            None => Bottleneck::None,
-        };
-        self.shard.set_bottleneck(bottleneck, is_slow);
+    pub(super) fn note_sync(&mut self, kind: SyncKind, took: Duration) {
+        self.syncs.out = self.syncs.out.saturating_sub(1);
+        self.syncs.times.note(took);
+        let now_ms = STARTED.elapsed().as_millis() as u64;
+        self.shard.note_sync(SyncSample { kind, took, now_ms, written_size: written_size() });
     }
 
     /// Starts the turn's syncs, or keeps a single one for [`EventLoop::sync_here`].
@@ -91,9 +75,9 @@ impl EventLoop {
         }
         self.syncs.out += 1;
         let began = Instant::now();
-        let (is_written_twice, result) = (sync.is_written_twice(), Ok(sync.run()));
+        let (kind, result) = (sync.kind(), Ok(sync.run()));
         let report = JobReport { result, waited: Duration::ZERO, took: began.elapsed() };
-        self.handle_event(Event::Synced { report, is_written_twice })?;
+        self.handle_event(Event::Synced { report, kind })?;
         Ok(true)
     }
 
@@ -101,20 +85,19 @@ impl EventLoop {
         let mut jobs = std::mem::take(&mut self.syncs.group);
         self.shard.extend_group(&mut jobs);
         let size: usize = jobs.iter().map(|it| it.1.size()).sum();
-        self.syncs.group_size += size;
         self.broker.metrics().grouped_size.add(size as u64);
         commit.add(self.events.clone(), jobs, self.progress.clone().begin_sync());
     }
 
     fn submit_sync(&mut self, sync: Sync) {
         self.syncs.out += 1;
-        let (events, is_written_twice) = (self.events.clone(), sync.is_written_twice());
+        let (events, kind) = (self.events.clone(), sync.kind());
         if let Sync::Group(jobs) = sync {
             assert!(self.syncs.group.is_empty(), "a shard has one group at a time");
             self.syncs.group = jobs;
             return self.storage.group_commits.request(events);
         }
-        let done = move |report| events.push(Event::Synced { report, is_written_twice });
+        let done = move |report| events.push(Event::Synced { report, kind });
         let progress = self.progress.clone();
         let run = move || {
             let _watched = progress.begin_sync();

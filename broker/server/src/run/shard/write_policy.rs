@@ -8,9 +8,7 @@
 
 use std::time::{Duration, Instant};
 
-/// Separates local disks from network volumes. Quicker syncs may run inline, and slower ones
-/// overlap.
-pub(super) const SLOW_SYNC: Duration = Duration::from_micros(500);
+use synod_node::device::SLOW_SYNC;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SyncThread {
@@ -22,9 +20,7 @@ pub(super) enum SyncThread {
 #[derive(Debug, Default)]
 pub(super) struct SyncTimes {
     /// Moving average of the sync duration; `None` before the first sync.
-    pub(super) recent: Option<Duration>,
-    /// Duration of the fastest recent syncs, which depends little on load.
-    quickest: Option<Duration>,
+    recent: Option<Duration>,
     /// When a sync was last requested.
     asked: Option<Instant>,
 }
@@ -42,12 +38,6 @@ impl SyncTimes {
     /// them again.
     pub(super) fn note(&mut self, took: Duration) {
         self.recent = Some(self.recent.map_or(took, |recent| (recent * 3 + took) / 4));
-        self.quickest = Some(self.quickest.map_or(took, |it| took.min(it + it / 64)));
-    }
-
-    /// Whether even the fastest recent syncs took at least [`SLOW_SYNC`].
-    pub(super) fn are_slow(&self) -> bool {
-        self.quickest.is_some_and(|quickest| quickest >= SLOW_SYNC)
     }
 
     fn are_quick(&self) -> bool {
@@ -74,18 +64,6 @@ mod tests {
         assert!(syncs.are_rare(begun), "the first one");
         assert!(!syncs.are_rare(begun + took * 2));
         assert!(syncs.are_rare(begun + took * 5));
-    }
-
-    #[test]
-    fn syncs_count_as_slow_only_after_many_slow_ones_in_a_row() {
-        let mut syncs = SyncTimes::default();
-        syncs.note(SLOW_SYNC / 4);
-        (0..20).for_each(|_| syncs.note(SLOW_SYNC * 10));
-        assert!(!syncs.are_slow());
-        (0..200).for_each(|_| syncs.note(SLOW_SYNC * 2));
-        assert!(syncs.are_slow());
-        syncs.note(SLOW_SYNC / 2);
-        assert!(!syncs.are_slow());
     }
 
     #[test]

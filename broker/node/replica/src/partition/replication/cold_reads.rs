@@ -19,7 +19,7 @@ pub struct ReadJob {
 }
 
 impl ReadJob {
-    /// Whether it needs no device, like a step of a catch-up that only waited for its turn.
+    /// Whether it needs no device, because the range was loaded while it waited for its turn.
     pub fn is_cached(&self) -> bool {
         self.log.is_resident(self.from, self.size)
     }
@@ -85,11 +85,6 @@ impl ColdReads {
         if self.messages.len() < HELD_MESSAGES {
             self.messages.push((to, message));
         }
-    }
-
-    pub(crate) fn deferred_size(&self, to: NodeId) -> u64 {
-        let messages = self.messages.iter().filter(|it| it.0 == to);
-        messages.flat_map(|it| it.1.batches()).map(|it| u64::from(it.size)).sum()
     }
 
     /// Whether a follower that has all decided batches is waiting.

@@ -7,7 +7,7 @@ use synod_cluster::limits::{HELD_MESSAGES, PRODUCERS_SIZE};
 use synod_cluster::metadata::{BrokerId, named};
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_log::LogError;
-use synod_paxos::{Ballot, Entries, FollowerStatus, Message, NodeId, Output, Role, WriteId};
+use synod_paxos::{Ballot, Entries, Message, NodeId, Output, Role, WriteId};
 
 use super::cold_reads::{Read, ReadJob, Reader};
 use super::payload;
@@ -223,11 +223,7 @@ impl Partition {
             size > 0 && from < self.replica.decided_end() && self.has_enough_in_sync();
         let (log, cold) = (self.view.log(), &mut self.transit.cold_reads);
         let (from, size) = (from.max(log.start()), usize::try_from(size).unwrap_or(usize::MAX));
-        // A large step of a catch-up waits for its turn even if it is cached.
-        let is_paced = is_catch_up
-            && effects.paced_size.is_some_and(|it| log.size_from(from).min(size as u64) > it);
-        if cold.loaded.is_some_and(|it| it.0 == from && it.1 >= size)
-            || !is_paced && log.is_resident(from, size)
+        if cold.loaded.is_some_and(|it| it.0 == from && it.1 >= size) || log.is_resident(from, size)
         {
             return true;
         }
@@ -255,14 +251,6 @@ impl Partition {
         let cold = &self.transit.cold_reads;
         let peers = BTreeSet::from_iter(cold.messages.iter().map(|it| it.0));
         (peers.len() + cold.reads.len()).max(1) as u64
-    }
-
-    /// The most bytes that one follower has been sent and has not synced.
-    pub(crate) fn unacknowledged_size(&self) -> u64 {
-        let sent = |(node, status): (_, FollowerStatus)| {
-            status.inflight_size.saturating_sub(self.transit.cold_reads.deferred_size(node))
-        };
-        self.replica.followers().into_iter().map(sent).max().unwrap_or(0)
     }
 
     /// A [`ReadJob`] has ended.

@@ -1,10 +1,10 @@
 //! Reads a partition's batches from the page cache, the disk or the object store.
 
 use std::task::Poll;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use synod_log::{AbortedTransaction, LogError, LogView, Slice};
-use synod_node::device_budget::{DeviceBudget, MAX_STEP_MS};
+use synod_node::device::DeviceBudget;
 use synod_node::partition::{LogReader, RemoteSlice, Seek};
 
 use super::batches;
@@ -57,7 +57,7 @@ pub(super) async fn read(
             if is_contended && used >= REMOTE_RESPONSE_SIZE {
                 return Ok(None);
             } else if is_contended {
-                load_slowly(local, from, size, used).await;
+                load_slowly(local, device, from, size, used).await;
             }
             let slice = match is_cold {
                 true => read_cold(local, from, size, first, end, !is_contended).await,
@@ -102,18 +102,24 @@ async fn read_cold(
     tokio::task::spawn_blocking(read).await.unwrap_or_else(|_| log.read(from, size, first, end))
 }
 
-/// Leaves the device to producers for up to three times as long as the load took. The consumer must
-/// still catch up, so all pauses of a response let a log grow by only a part of what is read from
-/// it.
-async fn load_slowly(log: &LogView, from: u64, size: usize, used: usize) {
-    let (cold, began, end) = (log.clone(), Instant::now(), log.end());
+/// Loads in small steps, and then leaves the device to producers for as long as they need it. The
+/// consumer must still catch up, so all pauses of a response let a log grow by only a part of what
+/// is read from it.
+async fn load_slowly(log: &LogView, device: &DeviceBudget, from: u64, size: usize, used: usize) {
+    const PAUSE_PARTS: u32 = 4;
+    let (cold, began_ms, end) = (log.clone(), clock::now().mono_ms, log.end());
     // The following read reports an error.
     let _ = tokio::task::spawn_blocking(move || cold.load_in_background(from, size)).await;
-    let took = began.elapsed().min(Duration::from_millis(MAX_STEP_MS));
+    let pause = Duration::from_millis(device.pause_ms(size as u64, began_ms, clock::now().mono_ms));
+    if pause.is_zero() {
+        // Keep the device working while the response is on its way.
+        let cold = log.clone();
+        return drop(tokio::task::spawn_blocking(move || cold.prefetch(from, 2 * size)));
+    }
     let growth = size / 8 / (1 + used / size.max(1));
-    for _ in 0..3 {
+    for _ in 0..PAUSE_PARTS {
         if log.end() <= end || log.size_from(end) < growth as u64 {
-            tokio::time::sleep(took).await;
+            tokio::time::sleep(pause / PAUSE_PARTS).await;
         }
     }
 }
