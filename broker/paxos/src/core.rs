@@ -48,6 +48,8 @@ pub(crate) struct Core {
     pub(crate) has_reported: bool,
     /// The replica fetches decided batches itself, and sends no `Promise` or `Accepted`.
     pub(crate) is_learning: bool,
+    /// The runtime decides when batches are sent to followers.
+    pub(crate) requires_grants: bool,
     reads: BTreeMap<ReadId, Reader>,
     next_read: u64,
     outputs: VecDeque<Output>,
@@ -74,6 +76,7 @@ impl Core {
             eager_until: 0,
             has_reported: false,
             is_learning: false,
+            requires_grants: false,
             reads: BTreeMap::new(),
             next_read: 1,
             outputs: VecDeque::new(),

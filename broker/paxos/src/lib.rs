@@ -220,6 +220,7 @@ mod core;
 mod deprecated;
 mod election;
 mod error;
+mod grants;
 mod history;
 mod learner;
 mod message;
@@ -237,6 +238,7 @@ pub use config::{Durable, MAX_VOTERS, ReplicaConfig};
 pub use deprecated::*;
 pub use election::{Election, ElectionConfig, ElectionOutput, Heartbeat};
 pub use error::{InputError, LeaderAssignmentError, ProposeError};
+pub use grants::FeedStatus;
 pub use history::RoundStart;
 pub use message::{
     Accept, Accepted, Adopt, Confirm, Confirmed, Copied, Decide, Delete, Deleted, Entries, Learn,

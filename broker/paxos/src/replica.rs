@@ -18,8 +18,8 @@ use crate::{
 /// [`poll_output`]: Replica::poll_output
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Replica {
-    core: Core,
-    proposer: Proposer,
+    pub(crate) core: Core,
+    pub(crate) proposer: Proposer,
     /// The role and ballot last reported to the runtime.
     told: (Role, Ballot),
 }

@@ -5,7 +5,8 @@ use super::progress::Stage;
 use crate::core::{Core, Reader};
 use crate::planted::PlantedBug;
 use crate::{
-    Accept, Adopt, Batch, Decide, InputError, Message, NodeId, Promise, ReadId, ReplicaConfig,
+    Accept, Adopt, Batch, Decide, FeedStatus, InputError, Message, NodeId, Promise, ReadId,
+    ReplicaConfig,
 };
 
 impl Phase2 {
@@ -37,6 +38,10 @@ impl Phase2 {
         }
     }
 
+    pub(crate) fn feeds(&self) -> impl Iterator<Item = FeedStatus> {
+        self.followers.iter().map(|(node, progress)| progress.feed(*node))
+    }
+
     pub(super) fn pump_all(&mut self, core: &mut Core) {
         for at in 0..self.nodes.len() {
             self.pump(core, self.nodes[at]);
@@ -45,9 +50,15 @@ impl Phase2 {
 
     /// Sends a follower the batches that it lacks, until its window is full.
     pub(super) fn pump(&mut self, core: &mut Core, node: NodeId) {
+        self.pump_granted(core, node, None);
+    }
+
+    /// `grant` is the size of the one message that may be sent if grants are required.
+    pub(crate) fn pump_granted(&mut self, core: &mut Core, node: NodeId, mut grant: Option<u64>) {
         let adopted_end = self.adoption_end(core);
         while let Some(progress) = self.followers.get_mut(&node) {
-            let window_left = progress.window_left(&core.config).min(core.config.message_size);
+            progress.awaits_grant = false;
+            let mut window_left = progress.window_left(&core.config).min(core.config.message_size);
             if progress.reading.is_some() || window_left == 0 {
                 return;
             }
@@ -56,6 +67,18 @@ impl Phase2 {
                 progress.stage = Stage::Adopting { restart: true };
             }
             let next = progress.next;
+            let lacks_batches = match progress.stage {
+                Stage::Preparing => false,
+                Stage::Adopting { .. } => next < adopted_end,
+                Stage::Accepting => next < core.log.end(),
+            };
+            if lacks_batches && core.requires_grants {
+                let Some(size) = grant.take() else {
+                    progress.awaits_grant = true;
+                    return;
+                };
+                window_left = window_left.min(size);
+            }
             match progress.stage {
                 Stage::Preparing => return,
                 Stage::Adopting { .. } if next < adopted_end => {
@@ -222,8 +245,7 @@ mod tests {
         Message::Accepted(Accepted { ballot: BALLOT, durable_end: end, gap: Some(end) })
     }
 
-    #[test]
-    fn a_follower_that_ends_inside_a_batch_gets_nothing_until_it_corrects_itself() {
+    fn ready_leader() -> Replica {
         let mut replica = Replica::new(ReplicaConfig::new(ME), Durable::default());
         replica
             .handle_leader_assigned(BALLOT, ReplicaSet::new(&[ME, OTHER]))
@@ -242,6 +264,32 @@ mod tests {
         replica.handle_message(OTHER, Message::Promise(promise)).expect("valid");
         replica.handle_written(WriteId(2));
         replica.handle_message(OTHER, accepted(0)).expect("valid");
+        replica
+    }
+
+    #[test]
+    fn each_grant_sends_one_message_and_a_resend_needs_another() {
+        let mut replica = ready_leader();
+        replica.require_grants();
+        let status = |replica: &Replica| {
+            let feed = replica.feeds().next().expect("one follower");
+            (feed.next, feed.awaited_end, feed.awaits_grant)
+        };
+        replica.handle_grant(OTHER, 1_000);
+        let proposal = Proposal { count: 1, size: 100, checksum: 0 };
+        replica.handle_propose(&[proposal; 3]).expect("a ready leader");
+        assert_eq!((sent(&mut replica), status(&replica)), (vec![], (0, None, true)));
+        replica.handle_grant(OTHER, 250);
+        assert_eq!((sent(&mut replica), status(&replica)), (vec![(0, 2)], (2, Some(1), true)));
+        replica.handle_grant(OTHER, 0);
+        assert_eq!((sent(&mut replica), status(&replica)), (vec![(2, 3)], (3, Some(1), false)));
+        replica.handle_message(OTHER, accepted(1)).expect("valid");
+        assert_eq!((sent(&mut replica), status(&replica)), (vec![], (1, None, true)));
+    }
+
+    #[test]
+    fn a_follower_that_ends_inside_a_batch_gets_nothing_until_it_corrects_itself() {
+        let mut replica = ready_leader();
         let proposal = Proposal { count: 3, size: 100, checksum: 0 };
         replica.handle_propose(&[proposal, proposal]).expect("a ready leader");
         assert_eq!(sent(&mut replica), [(0, 6)]);

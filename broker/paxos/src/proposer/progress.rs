@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crate::{Batch, ReadId, ReplicaConfig};
+use crate::{Batch, FeedStatus, NodeId, ReadId, ReplicaConfig};
 
 /// The replication stage of a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -28,6 +28,8 @@ pub(crate) struct Progress {
     pub(crate) next: u64,
     /// A read of the log is in flight for it.
     pub(crate) reading: Option<ReadId>,
+    /// Only a grant is missing to send it more.
+    pub(crate) awaits_grant: bool,
     /// The greatest decided end it has been told under this ballot.
     pub(crate) told_decided_end: u64,
     /// The latest leadership check that it confirmed.
@@ -50,6 +52,7 @@ impl Progress {
             match_end: None,
             next: 0,
             reading: None,
+            awaits_grant: false,
             told_decided_end: 0,
             confirmed: 0,
             deleted_end: 0,
@@ -118,6 +121,7 @@ impl Progress {
         self.inflight.clear();
         self.inflight_size = 0;
         self.reading = None;
+        self.awaits_grant = false;
     }
 
     pub(crate) fn check(&self, adopted_end: u64, log_end: u64) {
@@ -154,6 +158,11 @@ pub struct FollowerStatus {
 }
 
 impl Progress {
+    pub(crate) fn feed(&self, node: NodeId) -> FeedStatus {
+        let awaited_end = self.inflight.front().map(|(end, _)| *end);
+        FeedStatus { node, next: self.next, awaited_end, awaits_grant: self.awaits_grant }
+    }
+
     pub(crate) fn status(&self, tick: u64) -> FollowerStatus {
         FollowerStatus {
             match_end: self.match_end,
@@ -166,7 +175,6 @@ impl Progress {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::NodeId;
 
     fn batches(from: u64, count: u64) -> Vec<Batch> {
         (from..from + count)
