@@ -29,6 +29,7 @@ use synod_paxos::NodeId;
 use synod_wire::health::{MajorityLost, MetadataFault};
 use tokio::sync::watch;
 
+use crate::clock::STARTED;
 use crate::fetch_sessions::Sessions;
 use crate::handles::controller::ControllerHandle;
 use crate::handles::image::ImageReader;
@@ -39,6 +40,8 @@ use crate::health::isr::{IsrReports, OutOfSync};
 use crate::health::lost_brokers::Absences;
 use crate::health::under_replicated::Behind;
 use crate::health::watchdog::Watchdog;
+use crate::limits::MIN_WINDOW_SIZE;
+use crate::memory::admission::Admission;
 use crate::memory::request_budget::Budget;
 use crate::metrics::Metrics;
 use crate::net::UnauthenticatedConnections;
@@ -55,6 +58,7 @@ use crate::timeline::Timeline;
 pub(crate) struct Broker {
     parts: BrokerParts,
     budget: Arc<Budget>,
+    admission: Arc<Admission>,
     state_budgets: Budgets,
     directory: Arc<Directory>,
     calls: Calls,
@@ -133,6 +137,9 @@ impl Broker {
                 crate::limits::UNAUTHENTICATED_CLIENTS,
                 limits.authentication_timeout,
             ),
+            admission: Admission::new(MIN_WINDOW_SIZE..=u64::MAX, || {
+                STARTED.elapsed().as_millis() as u64
+            }),
             throttles: Throttles::new(),
             share_sessions: ShareSessions::new(&state_budgets.members),
             state_budgets,
@@ -180,6 +187,10 @@ impl Broker {
 
     pub(crate) fn budget(&self) -> &Arc<Budget> {
         &self.budget
+    }
+
+    pub(crate) fn admission(&self) -> &Arc<Admission> {
+        &self.admission
     }
 
     /// Memory for the state that clients create.

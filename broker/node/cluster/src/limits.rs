@@ -127,6 +127,10 @@ pub const SCRUB_INTERVAL: Duration = Duration::from_secs(60);
 /// core's `message_size`.
 pub const REPLICA_MESSAGE_SIZE: usize = 4 << 20;
 
+/// The bytes that may be in flight from a broker's clients, and to each of its followers, however
+/// long they take.
+pub const MIN_WINDOW_SIZE: u64 = 1 << 20;
+
 /// Maximum size of the producer snapshot sent to a replica that restarts its log. It fits at least
 /// 20,000 producers.
 pub const PRODUCERS_SIZE: usize = 4 << 20;

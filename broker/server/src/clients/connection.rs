@@ -1,7 +1,9 @@
 //! A client connection: reads requests and writes the responses in request order.
 
+use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
+use std::task::{Poll, Waker};
 
 use bytes::Bytes;
 use futures_util::future::{FutureExt, LocalBoxFuture};
@@ -32,7 +34,43 @@ pub(super) struct Connection<'a> {
     order: RequestOrder,
     /// The next request, while it waits for earlier ones. Nothing is read meanwhile.
     held: Option<InboundFrame>,
+    /// The next request, while it waits for admission. Nothing is read meanwhile either.
+    delayed: Option<Delayed<'a>>,
     session: Option<Session>,
+}
+
+/// A produce request, and its connection's place among those that wait for admission.
+struct Delayed<'a> {
+    frame: InboundFrame,
+    place: Place<'a>,
+}
+
+/// Given up when it is dropped.
+struct Place<'a>(&'a Context);
+
+impl Place<'_> {
+    fn withdraw(&self) {
+        self.0.broker().admission().withdraw(self.0.number());
+    }
+}
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        self.withdraw();
+    }
+}
+
+fn poll_admit(context: &Context, frame: &mut InboundFrame, waker: &Waker) -> Poll<()> {
+    let size = frame.body.len() as u64;
+    let permit = context.broker().admission().poll_admit(context.number(), size, waker);
+    permit.map(|permit| frame.share.admitted = Some(permit))
+}
+
+/// Takes the delayed request once it is admitted. Cancel safe.
+async fn admitted(delayed: &mut Option<Delayed<'_>>) -> Option<InboundFrame> {
+    let Delayed { frame, place } = delayed.as_mut()?;
+    poll_fn(|task| poll_admit(place.0, frame, task.waker())).await;
+    delayed.take().map(|delayed| delayed.frame)
 }
 
 impl<'a> Connection<'a> {
@@ -74,6 +112,7 @@ impl<'a> Connection<'a> {
             pipeline: Pipeline::new(),
             order: RequestOrder::default(),
             held: None,
+            delayed: None,
             session: None,
         }
     }
@@ -106,8 +145,11 @@ impl<'a> Connection<'a> {
             // Finish reading a request that holds memory budget, even if the client is throttled.
             let muted = self.context.muted_until().filter(|_| !self.reader.holds_budget());
             let unmuted = async { sleep_until(muted.unwrap_or_else(Instant::now)).await };
-            let has_capacity =
-                self.pipeline.len() < PIPELINE_DEPTH && muted.is_none() && self.held.is_none();
+            if end.is_some() {
+                self.delayed = None;
+            }
+            let has_next = self.held.is_some() || self.delayed.is_some();
+            let has_capacity = self.pipeline.len() < PIPELINE_DEPTH && muted.is_none() && !has_next;
             tokio::select! {
                 biased;
                 Some(answer) = self.pipeline.next(), if !self.pipeline.is_empty() => {
@@ -121,6 +163,10 @@ impl<'a> Connection<'a> {
                     if let Some(frame) = self.held.take() {
                         end = self.start(frame).await.err().map(Err);
                     }
+                    self.reader.renew_deadline();
+                }
+                Some(frame) = admitted(&mut self.delayed) => {
+                    end = self.start(frame).await.err().map(Err);
                     self.reader.renew_deadline();
                 }
                 frame = self.reader.next(), if end.is_none() && has_capacity => match frame {
@@ -139,12 +185,18 @@ impl<'a> Connection<'a> {
     }
 
     /// Starts to handle a request and adds its response to the end of the pipeline.
-    async fn start(&mut self, frame: InboundFrame) -> Result<(), ConnectionError> {
+    async fn start(&mut self, mut frame: InboundFrame) -> Result<(), ConnectionError> {
         let api = ApiKey(frame.body.first_chunk().map_or(-1, |key| i16::from_be_bytes(*key)));
         let Some(running) = self.order.start(api) else {
             self.held = Some(frame);
             return Ok(());
         };
+        let needs_admission = api == ApiKey::PRODUCE && frame.share.admitted.is_none();
+        if needs_admission && poll_admit(self.context, &mut frame, Waker::noop()).is_pending() {
+            self.context.broker().metrics().delayed_produces.add(1);
+            self.delayed = Some(Delayed { frame, place: Place(self.context) });
+            return Ok(());
+        }
         let metrics = &self.context.broker().metrics().connections;
         metrics.received_size.add((LENGTH_SIZE + frame.body.len()) as u64);
         if let Some(session) = self.session
@@ -180,7 +232,18 @@ impl<'a> Connection<'a> {
         }
         self.context.broker().metrics().connections.sent_size.add(size as u64);
         self.context.entry().note_sent(size);
-        Segments::new(&segments).write(&mut self.writer, None).await?;
+        let mut write = pin!(Segments::new(&segments).write(&mut self.writer, None));
+        poll_fn(|task| {
+            let written = write.as_mut().poll(task);
+            // A client that does not read its responses must not hold up other connections.
+            if written.is_pending()
+                && let Some(delayed) = &self.delayed
+            {
+                delayed.place.withdraw();
+            }
+            written
+        })
+        .await?;
         failed.map_or(Ok(()), |error| Err(error.into()))
     }
 }

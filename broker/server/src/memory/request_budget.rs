@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
+use super::admission::Permit;
 use crate::limits::FREE_FRAME_SIZE;
 
 /// Part of the budget that is kept for small requests: an eighth.
@@ -29,6 +30,8 @@ pub struct Budget {
 #[derive(Debug)]
 pub struct BudgetShare {
     _permit: OwnedSemaphorePermit,
+    /// That of a produce request, which is in flight for as long as it holds memory.
+    pub(crate) admitted: Option<Permit>,
 }
 
 impl Budget {
@@ -51,14 +54,14 @@ impl Budget {
     pub async fn take(&self, size: usize) -> BudgetShare {
         let share = u32::try_from(size.min(self.free_size)).unwrap_or(u32::MAX);
         if let Ok(permit) = self.free.clone().try_acquire_many_owned(share) {
-            return BudgetShare { _permit: permit };
+            return BudgetShare { _permit: permit, admitted: None };
         }
         let is_small = size <= FREE_FRAME_SIZE.min(self.reserve_size);
         let pool = if is_small { &self.reserve } else { &self.free };
         let _waiting = self.waiting.clone();
         self.asked.notify_waiters();
         match pool.clone().acquire_many_owned(share).await {
-            Ok(permit) => BudgetShare { _permit: permit },
+            Ok(permit) => BudgetShare { _permit: permit, admitted: None },
             Err(_) => unreachable!("the budget's semaphores are never closed"),
         }
     }

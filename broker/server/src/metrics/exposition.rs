@@ -207,6 +207,12 @@ impl Metrics {
             "Bytes that bypassed the WAL because the disk's bandwidth was the limit.",
             self.grouped_size.value(),
         );
+        out.single(
+            "synod_produce_delayed_total",
+            Kind::Counter,
+            "Produce requests that waited because disks or followers were at their limit.",
+            self.delayed_produces.value(),
+        );
     }
 }
 

@@ -63,6 +63,7 @@ pub struct Metrics {
     /// Syncs that failed; the process stops at the first, so this is read from its last breath.
     pub sync_failures: Counter,
     pub(crate) grouped_size: Counter,
+    pub(crate) delayed_produces: Counter,
 }
 
 /// Counters of one API key.
@@ -114,6 +115,7 @@ impl Metrics {
             long_turns: Histogram::default(),
             sync_failures: Counter::default(),
             grouped_size: Counter::default(),
+            delayed_produces: Counter::default(),
         }
     }
 

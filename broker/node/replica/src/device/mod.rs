@@ -3,12 +3,14 @@
 //! | file | decides |
 //! |---|---|
 //! | `state` | the write mode, from the times of syncs |
+//! | `window` | how many bytes are in flight, from clients and to each follower |
 //! | `background` | the pauses of catch-up, compaction, scrubs, uploads and cold reads |
 //!
 //! Time is an input to all of it, so the server and the simulator make the same decisions.
 
 mod background;
 mod state;
+mod window;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -17,6 +19,7 @@ pub use background::MAX_STEP_MS;
 use state::Device;
 pub use state::{SLOW_SYNC, SyncKind, SyncSample};
 use synod_cluster::config::WalBypass;
+pub use window::{TARGET_MS, Window};
 
 use crate::write_policy::Bottleneck;
 

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use synod_cluster::reply::Reply;
 
-use crate::partition::{Acks, AppendError, AppendSlot, Appended};
+use crate::partition::{Acks, AppendError, AppendSlot, Appended, MemoryShare};
 
 /// Maximum number of pending DeleteRecords requests per partition.
 const WAITING_DELETIONS: usize = 1024;
@@ -31,6 +31,8 @@ pub(crate) struct Answers {
     undecided: VecDeque<Waiting>,
     /// Producers that wait for the leader's own sync (`acks=1`), by offset.
     unsynced: VecDeque<Waiting>,
+    /// The ends of the batches that are not yet both decided and synced here, and their requests.
+    unfinished: VecDeque<(u64, MemoryShare)>,
     deletions: Vec<Deletion>,
     /// Ticks that the replica has spent without leading since the latest batch was queued.
     pub(crate) leaderless_ticks: u32,
@@ -40,6 +42,7 @@ impl Answers {
     /// Queues a batch until it is as durable as `acks` requires.
     pub(crate) fn wait(&mut self, waiting: Waiting, acks: Acks) {
         self.leaderless_ticks = 0;
+        self.unfinished.extend(waiting.slot.share().map(|share| (waiting.end, share)));
         match acks {
             Acks::All => self.undecided.push_back(waiting),
             Acks::Leader => self.unsynced.push_back(waiting),
@@ -62,8 +65,16 @@ impl Answers {
     }
 
     /// Releases the request memory of the batches that wait for the decision.
-    pub(crate) fn release_shares(&self) {
+    pub(crate) fn release_shares(&mut self) {
+        self.unfinished.clear();
         self.undecided.iter().for_each(|waiting| waiting.slot.release_share());
+    }
+
+    /// Releases the requests of the batches that end at or before `finished_end`.
+    pub(crate) fn finished(&mut self, finished_end: u64) {
+        while self.unfinished.front().is_some_and(|(end, _)| *end <= finished_end) {
+            self.unfinished.pop_front();
+        }
     }
 
     /// Acknowledges the batches that wait for the decision and end at or before `acked_end`.
@@ -104,6 +115,7 @@ impl Answers {
         for waiting in self.undecided.drain(..).chain(self.unsynced.drain(..)) {
             waiting.slot.fill(Err(AppendError::Unknown));
         }
+        self.unfinished.clear();
         self.give_up_deletions();
     }
 
@@ -116,6 +128,7 @@ impl Answers {
 
     /// Fails the batches beyond a truncation at `end`. Other batches will take their offsets.
     pub(crate) fn truncated(&mut self, end: u64) {
+        self.unfinished.retain(|(batch_end, _)| *batch_end <= end);
         for queue in [&mut self.undecided, &mut self.unsynced] {
             for waiting in std::mem::take(queue) {
                 match waiting.end <= end {
@@ -128,7 +141,10 @@ impl Answers {
 
     /// Whether no request is pending.
     pub(crate) fn is_empty(&self) -> bool {
-        self.undecided.is_empty() && self.unsynced.is_empty() && self.deletions.is_empty()
+        self.undecided.is_empty()
+            && self.unsynced.is_empty()
+            && self.unfinished.is_empty()
+            && self.deletions.is_empty()
     }
 }
 

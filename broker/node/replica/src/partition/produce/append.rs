@@ -33,7 +33,8 @@ pub struct AppendRequest {
     pub share: MemoryShare,
 }
 
-/// A request's reservation of request memory, held while its batches' bytes are needed.
+/// A request's reservation of request memory, held until its batches are both decided and synced
+/// on the leader. That limits producers to the speed of the disks, whatever their `acks`.
 pub type MemoryShare = Arc<dyn Any + Send + Sync>;
 
 /// Destination for the outcomes of a request's batches.
@@ -268,6 +269,10 @@ impl PendingAppend {
 }
 
 impl AppendSlot {
+    pub(crate) fn share(&self) -> Option<MemoryShare> {
+        self.pending.borrow().share.clone()
+    }
+
     /// Releases the request's memory early: its batches are in the log, and their outcome may take
     /// a long time.
     pub fn release_share(&self) {

@@ -302,6 +302,7 @@ impl Partition {
             // The next leader may drop what only this replica has synced.
             self.answers.require_decision();
         }
+        self.answers.finished(self.replica.durable_end().min(self.replica.decided_end()));
         if self.answers.has_undecided() {
             let acked_end = self.acked_end();
             self.answers.acked(acked_end);
