@@ -8,12 +8,14 @@ use synod_log::journal::JournalRecord;
 use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 
-use super::{ChangeJob, ReadJob};
+use super::{ChangeJob, FollowerWindows, ReadJob};
 use crate::messages::PartitionMessage;
 
 /// Work that partitions request from their shard, collected over one turn of the shard's loop.
 #[derive(Debug, Default)]
 pub struct Effects {
+    /// Limits the batches in `messages`. It lasts from turn to turn.
+    pub(crate) windows: FollowerWindows,
     /// To be made durable in the journal, in this order.
     pub journal: Vec<JournalRecord>,
     /// Durability marks that no response waits for.

@@ -51,6 +51,7 @@ pub use produce::schedule_headers::ScheduleHeaders;
 pub use produce::{fence, validate};
 pub use reader::{LogReader, RemoteRead, RemoteSlice, RemoteTier, Seek};
 pub use replication::cold_reads::ReadJob;
+pub(crate) use replication::follower_windows::FollowerWindows;
 use replication::in_sync::InSync;
 use replication::leader_assignment::LeaderAssignment;
 use replication::payload;
@@ -152,7 +153,7 @@ impl Partition {
         let durable_end = log.durable_end();
         let marked_end = replica.faulty_end().map_or(durable_end, |end| end.max(durable_end));
         view.set_intact(replica.faulty_end().is_none());
-        Partition {
+        let mut partition = Partition {
             key,
             durability: Durability {
                 writes: OnDemand::default(),
@@ -186,7 +187,11 @@ impl Partition {
             log,
             replica,
             view,
+        };
+        if partition.has_flow_control() {
+            partition.replica.require_grants();
         }
+        partition
     }
 
     pub fn view(&self) -> &Arc<PartitionView> {
@@ -286,6 +291,7 @@ impl Partition {
                 return Ok(());
             }
         }
+        self.note_received(from, &message, effects);
         if !self.handle_repair(from, &message, effects)
             && let Err(error) = self.replica.handle_message(from, message)
         {
@@ -338,6 +344,7 @@ impl Partition {
             if self.replica.has_output() || self.replica.role() != role {
                 self.step(effects)?;
             }
+            self.tick_feeds(effects);
             self.watch_followers();
         } else {
             self.sync_ended_log(effects);
@@ -346,7 +353,7 @@ impl Partition {
         Ok(())
     }
 
-    /// Continues [unfinished](Effects::unfinished) writes.
+    /// Continues [unfinished](Effects::unfinished) writes, and sends what waited for a window.
     ///
     /// # Errors
     /// The log failed permanently.
@@ -359,6 +366,9 @@ impl Partition {
         while self.ended.is_none() {
             while let Some(output) = self.replica.poll_output() {
                 self.carry_out(output, effects);
+            }
+            if self.ended.is_none() && self.feed_followers(effects) {
+                continue;
             }
             self.start_writes(effects)?;
             self.show_decided();
@@ -437,6 +447,7 @@ impl Partition {
             self.ended = Some(reason);
             self.view.set_intact(false);
             self.held.clear();
+            self.transit.feeds.clear();
             self.give_up_waiting();
             self.view.set_leading_round(None);
         }

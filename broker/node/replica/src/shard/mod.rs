@@ -77,7 +77,7 @@ use crate::directory::Directory;
 use crate::host::{Hosts, Kind};
 use crate::memory::Budget;
 use crate::metadata_quorum::{Control, METADATA_KEY};
-use crate::partition::{Effects, Partition, PartitionError, Produced};
+use crate::partition::{Effects, FollowerWindows, Partition, PartitionError, Produced};
 use crate::topic_metrics::TopicsMetrics;
 pub use crate::write_policy::{Bottleneck, PARTITIONS_PER_SHARD, shard_of};
 
@@ -175,6 +175,7 @@ impl Shard {
     pub fn new(parts: ShardParts) -> Shard {
         let inbox = parts.calls.inbox(parts.place.shard);
         let port = Port::new(parts.calls, parts.place.shard);
+        let windows = FollowerWindows::new(&parts.configs.replica, parts.place.shard_count);
         Shard {
             place: parts.place,
             partitions: Partitions::new(parts.configs.broker.clone()),
@@ -201,7 +202,7 @@ impl Shard {
             clock: Clock::default(),
             checks: checks::Checks::default(),
             leadership: LeadershipRequests::default(),
-            effects: Effects::default(),
+            effects: Effects { windows, ..Effects::default() },
             outputs: Outputs::default(),
         }
     }
@@ -325,6 +326,7 @@ impl Shard {
     /// # Errors
     /// A log failed permanently.
     pub fn end_turn(&mut self, now: Now) -> Result<(), PartitionError> {
+        self.effects.windows.now_ms = now.mono_ms;
         self.continue_reconciling()?;
         self.continue_replica_tick()?;
         self.continue_check(now)?;
@@ -356,6 +358,7 @@ impl Shard {
         };
         !(self.is_paused() || self.appends.iter().map(|it| &it.item.key).all(waits))
             || !self.effects.unfinished.is_empty()
+            || self.effects.windows.due().is_some()
             || !self.inbox.is_empty()
             || self.is_reconciling()
             || self.clock.has_more()

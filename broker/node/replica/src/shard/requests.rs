@@ -88,12 +88,18 @@ impl Shard {
         self.appends.extend(produced);
     }
 
-    /// Continues large writes from earlier turns.
+    /// Continues large writes from earlier turns, and the leaders that waited for a window.
     pub(super) fn resume(&mut self) -> Result<(), PartitionError> {
         for key in std::mem::take(&mut self.effects.unfinished) {
             if let Some((partition, effects)) = self.partition(key) {
                 partition.resume(effects)?;
             }
+        }
+        while let Some((follower, key)) = self.effects.windows.due() {
+            if let Some((partition, effects)) = self.partition(key) {
+                partition.resume(effects)?;
+            }
+            self.effects.windows.skip_if_due(follower, key);
         }
         Ok(())
     }

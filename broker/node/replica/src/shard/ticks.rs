@@ -29,6 +29,9 @@ struct ReplicaTick {
     heard: Vec<NodeId>,
     /// In a large cluster, the live brokers that send no heartbeats to this one; ascending too.
     presumed: Vec<NodeId>,
+    /// The brokers whose heartbeats arrive while replication to them has stopped, as it does if the
+    /// network drops large packets. They are not among those heard.
+    unresponsive: Vec<NodeId>,
 }
 
 impl Clock {
@@ -74,10 +77,15 @@ impl Shard {
             large.is_some_and(|it| !it.is_hub(BrokerId(id))) && image.is_live(BrokerId(id))
         };
         let brokers = || image.brokers().map(|it| NodeId(it.id.0));
+        let mut unresponsive = self.effects.windows.handle_tick();
+        unresponsive.retain(|node| is_heard(*node));
         let tick = ReplicaTick {
             keys: self.partitions.active_keys().collect::<Vec<_>>().into_iter(),
-            heard: brokers().filter(|node| is_heard(*node)).collect(),
+            heard: brokers()
+                .filter(|node| is_heard(*node) && !unresponsive.contains(node))
+                .collect(),
             presumed: brokers().filter(is_presumed).collect(),
+            unresponsive,
         };
         debug_assert!(brokers().is_sorted(), "binary search needs sorted brokers");
         self.partitions.note_tick(tick.heard.iter().chain(&tick.presumed).copied());
@@ -86,7 +94,7 @@ impl Shard {
 
     /// Ticks the next replicas of the tick in progress.
     pub(super) fn continue_replica_tick(&mut self) -> Result<(), PartitionError> {
-        let Some(ReplicaTick { keys, heard, presumed }) = &mut self.clock.tick else {
+        let Some(ReplicaTick { keys, heard, presumed, unresponsive }) = &mut self.clock.tick else {
             return Ok(());
         };
         let image = self.reconciler.image();
@@ -95,6 +103,7 @@ impl Shard {
             if !presumed.is_empty() {
                 partition.presume_contact(|node| presumed.binary_search(&node).is_ok());
             }
+            partition.probe_if_followed_by(unresponsive);
             partition.tick(&|node| heard.binary_search(&node).is_ok(), &mut self.effects)?;
             let hosts = || {
                 let entry = image.partition(TopicId::of(key), key.partition);

@@ -2,6 +2,8 @@
 //! the ISR, and repair.
 
 pub(super) mod cold_reads;
+pub(super) mod feeds;
+pub(super) mod follower_windows;
 pub(super) mod in_sync;
 pub(super) mod inputs;
 pub(super) mod leader_assignment;

@@ -19,6 +19,9 @@ use crate::partition::{
 
 impl Partition {
     pub(crate) fn carry_out(&mut self, output: Output, effects: &mut Effects) {
+        if let Output::Send { to, message, .. } = &output {
+            self.note_sent(*to, message, effects);
+        }
         match output {
             Output::Vow { write, promised, accepted_ballot } => {
                 let promise = PersistedPromise {
@@ -45,6 +48,9 @@ impl Partition {
                     partition = %named(self.key), ?role, ballot = %ballot.round,
                     "the replica's role changed"
                 );
+                if !matches!(role, Role::Leader { .. }) {
+                    self.transit.feeds.clear();
+                }
                 match role {
                     Role::Leader { .. } => {}
                     _ if is_planted(PlantedBug::OutOfOrderAfterRejection) => self.give_up_waiting(),
@@ -216,6 +222,17 @@ impl Partition {
 
     /// Whether `size` bytes of batches can be read now. If not, [`Partition::retry_reads`] follows.
     pub(crate) fn prepare_read(&mut self, from: u64, size: u64, effects: &mut Effects) -> bool {
+        self.prepare_read_ahead(from, size, size, effects)
+    }
+
+    /// As [`Partition::prepare_read`], but loads `load_size` bytes if it has to load any.
+    pub(super) fn prepare_read_ahead(
+        &mut self,
+        from: u64,
+        size: u64,
+        load_size: u64,
+        effects: &mut Effects,
+    ) -> bool {
         if self.log.is_lent() {
             return false;
         }
@@ -228,6 +245,7 @@ impl Partition {
             return true;
         }
         if cold.loading.is_none() {
+            let size = usize::try_from(load_size).unwrap_or(usize::MAX);
             cold.loading = Some((from, size));
             effects.reads.push((self.key, ReadJob { log: log.clone(), from, size, is_catch_up }));
         }
@@ -243,13 +261,17 @@ impl Partition {
 
     /// Whether acknowledgements depend on the read in flight, or wait behind it.
     pub(crate) fn awaits_read(&self) -> bool {
-        !self.has_enough_in_sync() || self.transit.cold_reads.holds_up(self.replica.decided_end())
+        let decided_end = self.replica.decided_end();
+        !self.has_enough_in_sync()
+            || self.transit.cold_reads.holds_up(decided_end)
+            || self.waiting_feeds().any(|feed| feed.next >= decided_end)
     }
 
     /// The number of peers that wait for the read in flight or behind it.
     pub(crate) fn reader_count(&self) -> u64 {
         let cold = &self.transit.cold_reads;
-        let peers = BTreeSet::from_iter(cold.messages.iter().map(|it| it.0));
+        let mut peers = BTreeSet::from_iter(cold.messages.iter().map(|it| it.0));
+        peers.extend(self.waiting_feeds().map(|feed| feed.node));
         (peers.len() + cold.reads.len()).max(1) as u64
     }
 
@@ -260,6 +282,7 @@ impl Partition {
     pub fn handle_read_done(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
         let cold = &mut self.transit.cold_reads;
         cold.loaded = cold.loading.take();
+        self.transit.feeds.read_count += 1;
         let result = self.retry_reads(effects);
         self.transit.cold_reads.loaded = None;
         result

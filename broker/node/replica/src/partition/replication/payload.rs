@@ -13,6 +13,7 @@ use synod_log::{LogError, LogView};
 use synod_paxos as paxos;
 
 use super::cold_reads::ColdReads;
+use super::feeds::Feeds;
 use super::producer_snapshots::ProducerSnapshots;
 use crate::partition::durability::change::JobResult;
 
@@ -68,6 +69,12 @@ impl InHand {
         *self = InHand::default();
     }
 
+    /// The bytes of the batches from an offset on, if the batch at that offset is held here.
+    pub(crate) fn size_from(&self, base: u64) -> Option<u64> {
+        let first = self.batches.binary_search_by_key(&base, Batch::base_offset).ok()?;
+        Some(self.batches[first..].iter().map(|batch| batch.size() as u64).sum())
+    }
+
     /// The payload of the described batches, if all are held here and match their descriptors.
     pub(crate) fn payload(&mut self, described: &[paxos::Batch]) -> Option<Vec<Bytes>> {
         let first = described.first()?;
@@ -97,6 +104,7 @@ pub(crate) struct InTransit {
     pub(crate) incoming: VecDeque<Batch>,
     pub(crate) producer_snapshots: ProducerSnapshots,
     pub(crate) cold_reads: ColdReads,
+    pub(crate) feeds: Feeds,
     /// Results that arrived while the log was lent.
     pub(crate) held_results: Vec<JobResult>,
 }

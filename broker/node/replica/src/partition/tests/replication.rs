@@ -64,6 +64,9 @@ fn batches_of_one_turn_are_replicated_unchanged_in_one_message() {
 #[test]
 fn batches_beyond_the_message_size_are_split_over_several_messages() {
     let mut cluster = Cluster::led();
+    // The followers' windows take everything at once.
+    let wide = synod_paxos::ReplicaConfig { message_size: 1 << 30, ..replica_config(NodeId(1)) };
+    cluster.node(1).effects.windows = FollowerWindows::new(&wide, 1);
     let large = "x".repeat(1 << 20);
     let run = (0..10).map(|_| plain(&[&large])).collect();
     let mut answers = cluster.node(1).append_run(run, Acks::All);

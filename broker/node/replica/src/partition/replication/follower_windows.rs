@@ -1,0 +1,189 @@
+//! The flow control that a shard's leaders share: one [`Window`] for each broker that follows them.
+//!
+//! A slow disk or a narrow link thus gets only what it can finish soon. The follower lags in its
+//! leaders' logs, and not in its own memory or in a queue that other partitions wait behind.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::rc::Rc;
+
+use synod_cluster::limits::{CHECK_QUORUM_TICKS, MIN_WINDOW_SIZE, REPLICA_MESSAGE_SIZE};
+use synod_log::key::PartitionKey;
+use synod_paxos::{NodeId, ReplicaConfig};
+
+use crate::device::Window;
+
+/// A missing response is held against a broker for this long after its leader has been replaced, so
+/// that the shard's other leaders reach the same conclusion.
+const OVERDUE_TICKS: u32 = 2 * CHECK_QUORUM_TICKS;
+
+type Shared = Rc<RefCell<Window<PartitionKey>>>;
+
+#[derive(Debug)]
+pub(crate) struct FollowerWindows {
+    bounds: RangeInclusive<u64>,
+    peers: BTreeMap<NodeId, Peer>,
+    /// The time of the shard's last turn.
+    pub(crate) now_ms: u64,
+}
+
+#[derive(Debug)]
+struct Peer {
+    window: Shared,
+    /// Replica ticks since any of its replicas responded to a leader of this shard.
+    silent_ticks: u32,
+    /// Counts down from the last tick in which some leader had waited too long for a response.
+    overdue_ticks_left: u32,
+}
+
+/// A message of batches, which takes a part of its window until it is dropped.
+#[derive(Debug)]
+pub(crate) struct InFlight {
+    window: Shared,
+    key: PartitionKey,
+    size: u64,
+    sent_ms: u64,
+    target_ms: u64,
+}
+
+impl Default for FollowerWindows {
+    fn default() -> FollowerWindows {
+        FollowerWindows::new(&ReplicaConfig::new(NodeId(0)), 1)
+    }
+}
+
+impl FollowerWindows {
+    /// The bounds follow the sizes in `config`, which the simulator lowers.
+    pub(crate) fn new(config: &ReplicaConfig, shard_count: usize) -> FollowerWindows {
+        let of_broker = MIN_WINDOW_SIZE * config.message_size / REPLICA_MESSAGE_SIZE as u64;
+        let min = (of_broker / shard_count as u64).max(1);
+        FollowerWindows {
+            bounds: min..=config.window_size.max(min),
+            peers: BTreeMap::new(),
+            now_ms: 0,
+        }
+    }
+
+    /// The size of the message that a leader with `backlog_size` unsent bytes may send now.
+    pub(super) fn request(
+        &mut self,
+        to: NodeId,
+        key: PartitionKey,
+        backlog_size: u64,
+    ) -> Option<u64> {
+        let mut window = self.peer(to).window.borrow_mut();
+        // The follower syncs one half while the other is on its way.
+        let max_size = window.limit().div_ceil(2);
+        window.request(key, backlog_size.min(max_size)).then_some(max_size)
+    }
+
+    pub(super) fn begin(
+        &mut self,
+        to: NodeId,
+        key: PartitionKey,
+        size: u64,
+        target_ms: u64,
+    ) -> InFlight {
+        let window = self.peer(to).window.clone();
+        window.borrow_mut().begin(key, size);
+        InFlight { window, key, size, sent_ms: self.now_ms, target_ms }
+    }
+
+    /// A waiting leader whose turn has come.
+    pub(crate) fn due(&self) -> Option<(NodeId, PartitionKey)> {
+        self.peers.iter().find_map(|(node, peer)| Some((*node, peer.window.borrow().due()?)))
+    }
+
+    /// Passes over a leader that has not used its turn.
+    pub(crate) fn skip_if_due(&mut self, to: NodeId, key: PartitionKey) {
+        let mut window = self.peer(to).window.borrow_mut();
+        if window.due() == Some(key) {
+            window.withdraw(key);
+        }
+    }
+
+    pub(super) fn note_response(&mut self, from: NodeId) {
+        let peer = self.peer(from);
+        peer.silent_ticks = 0;
+        peer.overdue_ticks_left = 0;
+    }
+
+    pub(super) fn note_overdue(&mut self, from: NodeId) {
+        self.peer(from).overdue_ticks_left = OVERDUE_TICKS;
+    }
+
+    /// Begins a replica tick. Returns the brokers that owe a response, and of whose replicas none
+    /// responds. A broker with a slow or hung disk is not among them: it responds to probes.
+    pub(crate) fn handle_tick(&mut self) -> Vec<NodeId> {
+        let mut unresponsive = Vec::new();
+        for (node, peer) in &mut self.peers {
+            peer.silent_ticks = peer.silent_ticks.saturating_add(1);
+            if peer.overdue_ticks_left > 0 && peer.silent_ticks >= CHECK_QUORUM_TICKS {
+                unresponsive.push(*node);
+            }
+            peer.overdue_ticks_left = peer.overdue_ticks_left.saturating_sub(1);
+        }
+        unresponsive
+    }
+
+    fn peer(&mut self, node: NodeId) -> &mut Peer {
+        self.peers.entry(node).or_insert_with(|| Peer {
+            window: Rc::new(RefCell::new(Window::new(self.bounds.clone()))),
+            silent_ticks: 0,
+            overdue_ticks_left: 0,
+        })
+    }
+}
+
+impl InFlight {
+    /// The follower has synced the batches.
+    pub(super) fn finish(self, now_ms: u64) {
+        let took_ms = now_ms.saturating_sub(self.sent_ms);
+        self.window.borrow_mut().adapt(self.size, took_ms, self.target_ms);
+    }
+}
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        self.window.borrow_mut().end(self.key, self.size);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PEER: NodeId = NodeId(2);
+
+    fn key(partition: u32) -> PartitionKey {
+        PartitionKey { topic: [7; 16], partition }
+    }
+
+    #[test]
+    fn full_window_delays_only_large_backlogs_for_the_same_broker() {
+        let mut windows = FollowerWindows::default();
+        let sent = [0, 1].map(|index| windows.begin(PEER, key(index), MIN_WINDOW_SIZE, 1));
+        assert_eq!(windows.request(PEER, key(2), MIN_WINDOW_SIZE), None);
+        assert!(windows.request(PEER, key(3), 1_000).is_some());
+        assert!(windows.request(NodeId(3), key(2), MIN_WINDOW_SIZE).is_some());
+        assert_eq!(windows.due(), None);
+        drop(sent);
+        assert_eq!(windows.due(), Some((PEER, key(2))));
+        windows.skip_if_due(PEER, key(2));
+        assert_eq!(windows.due(), None);
+    }
+
+    #[test]
+    fn broker_is_unresponsive_only_while_it_owes_a_response_and_sends_none() {
+        let mut windows = FollowerWindows::default();
+        windows.note_response(PEER);
+        assert!((0..100).all(|_| windows.handle_tick().is_empty()), "it is idle");
+        windows.note_overdue(PEER);
+        assert!((0..OVERDUE_TICKS).all(|_| windows.handle_tick() == [PEER]));
+        assert_eq!(windows.handle_tick(), [], "no leader waits any more");
+        windows.note_response(PEER);
+        windows.note_overdue(PEER);
+        assert_eq!(windows.handle_tick(), [], "only one of its replicas is offline");
+    }
+}
