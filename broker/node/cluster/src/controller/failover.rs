@@ -69,6 +69,7 @@ pub fn failover(
             let resigned = resignations.get(&key).filter(|resigned| resigned.is_of(partition));
             let suspect = suspects.get(&partition.leader);
             let broken = suspect.is_some_and(|why| why.holds(connectivity, partition));
+            let resigned = resigned.filter(|it| !is_caused_by_disks(it, connectivity, partition));
             if resigned.is_none() && !broken || !pacing.may_assign(key) {
                 continue;
             }
@@ -92,6 +93,24 @@ pub fn failover(
         }
     }
     records
+}
+
+/// Whether a leader gets no responses only because too many disks are full or stalled. No other
+/// leader would get any, and this one can still serve reads.
+fn is_caused_by_disks(
+    resigned: &Resigned,
+    connectivity: &Connectivity,
+    partition: &PartitionImage,
+) -> bool {
+    let PartitionImage { leader, replicas, .. } = partition;
+    let can_write = |broker: &&BrokerId| {
+        let status = connectivity.status(**broker);
+        connectivity.is_linked(*leader, **broker)
+            && !status.is_some_and(|it| it.is_full || it.is_stalled)
+    };
+    resigned.reason == ResignReason::QuorumLost
+        && connectivity.reaches_majority(*leader, replicas)
+        && 2 * replicas.iter().filter(can_write).count() <= replicas.len()
 }
 
 fn comings_and_goings(

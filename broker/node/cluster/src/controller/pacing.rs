@@ -16,6 +16,10 @@ const FIRST_WAIT_TICKS: u64 = 10;
 /// Longest wait.
 const LONGEST_WAIT_TICKS: u64 = 600;
 
+/// For how long a broker that could not replicate gets no leaderships back: 5 minutes. Only leading
+/// shows whether it has recovered, and each failed attempt stops its partitions for seconds.
+const PROBATION_TICKS: u64 = 6_000;
+
 /// Peace of this many waits takes one event back.
 const PEACE_WAITS: u64 = 4;
 
@@ -69,6 +73,8 @@ pub struct Pacing {
     brokers: BTreeMap<BrokerId, Backoff>,
     /// Brokers that could not lead a partition, and until when they are rather not asked again.
     unfit: BTreeMap<(PartitionKey, BrokerId), u64>,
+    /// Incarnations that could not replicate although they were linked, and the tick of that.
+    on_probation: BTreeMap<BrokerId, (IncarnationId, u64)>,
     /// Lives that said they are ending.
     leaving: BTreeSet<(BrokerId, IncarnationId)>,
 }
@@ -99,6 +105,20 @@ impl Pacing {
     #[must_use]
     pub fn is_unfit(&self, partition: PartitionKey, broker: BrokerId) -> bool {
         self.unfit.get(&(partition, broker)).is_some_and(|until_tick| *until_tick > self.tick)
+    }
+
+    /// A leader has lost its quorum although its heartbeats reach a majority.
+    pub fn note_replication_failure(&mut self, broker: BrokerId, incarnation: IncarnationId) {
+        self.on_probation.insert(broker, (incarnation, self.tick));
+    }
+
+    /// Whether that happened to this incarnation recently.
+    #[must_use]
+    pub fn is_on_probation(&self, broker: BrokerId, incarnation: IncarnationId) -> bool {
+        let failure = self.on_probation.get(&broker);
+        failure.is_some_and(|(failed, tick)| {
+            *failed == incarnation && self.tick < tick + PROBATION_TICKS
+        })
     }
 
     /// A broker was lost.

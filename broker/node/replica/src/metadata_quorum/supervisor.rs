@@ -79,9 +79,13 @@ impl Supervisor {
         match ask {
             Ask::Resign(resign) => self.note_resignations(resign, image),
             // What moved lately is left where it is.
-            Ask::ReturnLeadership(nominated) => nominated
-                .partitions
-                .retain(|it| self.pacing.is_quiet(it.topic.partition(it.partition))),
+            Ask::ReturnLeadership(nominated) => nominated.partitions.retain(|led| {
+                let partition = image.partition(led.topic, led.partition);
+                let preferred = partition.and_then(|it| image.broker(*it.replicas.first()?));
+                self.pacing.is_quiet(led.topic.partition(led.partition))
+                    && !preferred
+                        .is_some_and(|it| self.pacing.is_on_probation(it.id, it.incarnation))
+            }),
             Ask::NoteSizes(sizes) => self.rebalancer.handle_sizes(sizes),
             Ask::NoteTraffic(sizes) => self.rebalancer.traffic.note(sizes),
             Ask::Operate(it) => it.survey = self.rebalancer.survey(),
@@ -132,6 +136,13 @@ impl Supervisor {
         });
         let census = &mut self.census;
         let mut records = failover(image, connectivity, &self.pacing, &self.resignations, census);
+        note_replication_failures(
+            &mut self.pacing,
+            &self.resignations,
+            &records,
+            image,
+            connectivity,
+        );
         if records.is_empty() {
             records = self.purger.check(tick, image, context);
         }
@@ -157,6 +168,33 @@ impl Supervisor {
                 in_flight.store(false, Relaxed);
             },
         );
+    }
+}
+
+/// Finds the leaders that `records` replace although their heartbeats have reached a majority all
+/// the time.
+fn note_replication_failures(
+    pacing: &mut Pacing,
+    resignations: &Resignations,
+    records: &[MetadataRecord],
+    image: &MetadataImage,
+    connectivity: &Connectivity,
+) {
+    for record in records {
+        if let MetadataRecord::LeaderAssigned { topic, partition, replicas, .. } = record
+            && let Some(resigned) = resignations.get(&topic.partition(*partition))
+            && resigned.reason == ResignReason::QuorumLost
+            && connectivity.is_steady(resigned.broker, replicas)
+            && let Some(broker) = image.broker(resigned.broker)
+            && !pacing.is_on_probation(broker.id, broker.incarnation)
+        {
+            tracing::warn!(
+                broker = %broker.id,
+                "a broker sends heartbeats but cannot replicate; moving its leaderships for five \
+                 minutes; check the MTU and the bandwidth between the brokers"
+            );
+            pacing.note_replication_failure(broker.id, broker.incarnation);
+        }
     }
 }
 

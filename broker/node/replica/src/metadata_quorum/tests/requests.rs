@@ -165,6 +165,10 @@ fn resignations_and_nominations_move_leaders() {
     world.pass(100);
     world.ask(moved.leader.0, nominate(moved.leader));
     world.pass(4);
+    assert_eq!(world.partition(1, 0), moved, "it lost its quorum although all links were up");
+    world.pass(6_000);
+    world.ask(moved.leader.0, nominate(moved.leader));
+    world.pass(4);
     assert_eq!(world.partition(1, 0).leader, leader);
 }
 
