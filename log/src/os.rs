@@ -386,7 +386,9 @@ impl File for OsFile {
         self.file.sync_data().map_err(|error| {
             self.failed.store(true, Ordering::Release);
             io::Error::other(error)
-        })
+        })?;
+        SYNC_COUNT.fetch_add(1, Ordering::Relaxed);
+        Ok(())
     }
 
     fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
@@ -464,6 +466,13 @@ impl File for OsFile {
             tracing::trace!(%error, "cannot release a file's unused disk space");
         }
     }
+}
+
+static SYNC_COUNT: AtomicU64 = AtomicU64::new(0);
+
+/// The syncs of files that this process has completed through [`OsStorage`].
+pub fn sync_count() -> u64 {
+    SYNC_COUNT.load(Ordering::Relaxed)
 }
 
 static WRITTEN_SIZE: AtomicU64 = AtomicU64::new(0);

@@ -465,8 +465,8 @@ impl Broker {
 
     /// A description of the stalled disk, if it is stalled.
     pub(crate) fn stall(&self) -> Option<String> {
-        let (wait, config) = (self.watchdog.longest_wait(), self.config());
-        (wait.time > config.storage.stall_timeout).then(|| {
+        let config = self.config();
+        self.watchdog.stall(config.storage.stall_timeout).map(|wait| {
             let path = std::path::absolute(&config.data_dir);
             let path = path.as_ref().unwrap_or(&config.data_dir).display();
             format!("the disk is stalled ({path}): {wait}")

@@ -347,7 +347,8 @@ static GENERAL: &[Setting] = &[
     setting!(
         storage.stall_timeout,
         SECOND..=DAY,
-        "How long a sync or a shard may be blocked before other brokers take over."
+        "How long a sync or a shard may be blocked, while the disk finishes no sync, before other \
+         brokers take over."
     ),
     setting!(storage.sync_threads, 1..=256, "Number of threads that sync files to disk."),
     Setting {

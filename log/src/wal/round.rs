@@ -35,6 +35,11 @@ pub struct WalDone {
 }
 
 impl WalRound {
+    /// Bytes that it writes.
+    pub fn size(&self) -> usize {
+        self.bytes.len()
+    }
+
     /// Writes and syncs. A failure is fatal and is never retried.
     pub fn run(self) -> WalDone {
         let result =

@@ -1,4 +1,5 @@
-//! Detects a stalled disk: a sync that does not end, or a shard that no longer ticks.
+//! Detects a stalled disk: a sync that does not end, or a shard that no longer ticks, while the
+//! disk finishes no other sync either.
 //!
 //! Time is counted in the watchdog's own checks. So a pause of the whole process is not a stall,
 //! and a sync does not read a clock.
@@ -8,6 +9,7 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use synod_node::device::stall_time;
 use synod_node::failure_detection::status::BrokerStatus;
 use tokio::sync::watch;
 
@@ -18,6 +20,8 @@ pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 #[derive(Debug)]
 pub(crate) struct Watchdog {
     shards: Box<[Arc<ShardProgress>]>,
+    /// Checks since the disk last finished a sync.
+    checks_since_progress: AtomicU32,
     status: Mutex<BrokerStatus>,
     fenced: watch::Sender<bool>,
 }
@@ -47,7 +51,12 @@ pub(crate) struct Wait {
 impl Watchdog {
     pub(crate) fn new(shard_count: usize) -> Watchdog {
         let shards = (0..shard_count).map(|_| Arc::default()).collect();
-        Watchdog { shards, status: Mutex::default(), fenced: watch::Sender::new(false) }
+        Watchdog {
+            shards,
+            checks_since_progress: AtomicU32::new(0),
+            status: Mutex::default(),
+            fenced: watch::Sender::new(false),
+        }
     }
 
     pub(crate) fn shard(&self, index: usize) -> &Arc<ShardProgress> {
@@ -56,7 +65,19 @@ impl Watchdog {
 
     /// Lets [`CHECK_INTERVAL`] pass.
     pub(crate) fn handle_check(&self) {
+        self.checks_since_progress.fetch_add(1, Relaxed);
         self.shards.iter().for_each(|it| _ = it.check_count.fetch_add(1, Relaxed));
+    }
+
+    /// Notes that the disk has finished a sync. Call it before the check that follows the sync.
+    pub(crate) fn note_progress(&self) {
+        self.checks_since_progress.store(0, Relaxed);
+    }
+
+    /// The longest wait, if the disk counts as stalled.
+    pub(crate) fn stall(&self, timeout: Duration) -> Option<Wait> {
+        let since_progress = CHECK_INTERVAL * self.checks_since_progress.load(Relaxed);
+        Some(self.longest_wait()).filter(|wait| stall_time(wait.time, since_progress) > timeout)
     }
 
     pub(crate) fn longest_wait(&self) -> Wait {
@@ -138,6 +159,20 @@ mod tests {
         assert_eq!(watchdog.longest_wait().to_string(), "shard 1 has been blocked for 1 s");
         pass_second(&watchdog, &[0, 1]);
         assert_eq!(watchdog.longest_wait().time, Duration::ZERO);
+    }
+
+    #[test]
+    fn disk_is_stalled_only_after_it_has_stopped_finishing_syncs() {
+        let watchdog = Watchdog::new(1);
+        let _slow = watchdog.shard(0).clone().begin_sync();
+        let are_stalled = [true, true, true, true, false, false].map(|has_progress| {
+            if has_progress {
+                watchdog.note_progress();
+            }
+            pass_second(&watchdog, &[0]);
+            watchdog.stall(Duration::from_secs(2)).is_some()
+        });
+        assert_eq!(are_stalled, [false, false, false, false, false, true]);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use synod_log::data_dir::SpacePriority;
+use synod_log::os::sync_count;
 use synod_node::limits::REOPEN_FREE_SIZE;
 use tokio::spawn;
 use tokio::task::spawn_blocking;
@@ -25,13 +26,17 @@ async fn watch_stalls(broker: Arc<Broker>) {
     let (watchdog, mut healthy_at) = (broker.watchdog(), Instant::now());
     loop {
         let checked_at = Instant::now();
+        let synced_before = sync_count();
         sleep(CHECK_INTERVAL).await;
+        if sync_count() > synced_before {
+            watchdog.note_progress();
+        }
         watchdog.handle_check();
         let waited = watchdog.longest_wait().time;
         if waited <= CHECK_INTERVAL {
             healthy_at = checked_at;
         }
-        let is_stalled = waited > broker.config().storage.stall_timeout;
+        let is_stalled = watchdog.stall(broker.config().storage.stall_timeout).is_some();
         watchdog.status().is_stalled = is_stalled;
         let is_fenced = is_stalled && broker.was_reported_lost_since(healthy_at);
         let was_fenced = watchdog.fenced().send_replace(is_fenced);
