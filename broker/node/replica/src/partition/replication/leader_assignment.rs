@@ -192,6 +192,8 @@ impl Partition {
             self.refuse_missing_replicas();
             if matches!(self.replica.role(), Role::Leader { quorum: false, .. }) {
                 self.answers.release_shares();
+                // The next leader may not reach this one either, so do not wait long for it.
+                self.answers.leaderless_ticks = OUTCOME_TICKS - CHECK_QUORUM_TICKS;
             }
         } else if !self.answers.is_empty() {
             self.answers.release_shares();
