@@ -268,7 +268,8 @@ fn an_hour_without_faults_sees_no_new_round() {
 #[test]
 #[ignore = "slow: only computes"]
 fn tiered_topics_and_backups_survive_a_faulty_store_and_are_restored() {
-    let outcomes = Vec::from_iter((0..WORKLOAD_SEED_COUNT).map(|seed| {
+    // Few runs have both several backups and reads from the store.
+    let outcomes = Vec::from_iter((0..3 * WORKLOAD_SEED_COUNT).map(|seed| {
         let (transacts, queues) = (seed % 2 == 0, seed % 2 == 1);
         holds(&Run::small(
             seed,

@@ -315,6 +315,8 @@ impl World {
             }
         }
         let Some(process) = &mut machine.process else { return Ok(()) };
+        process.meter.now = now;
+        process.meter.is_limited = machine.disk_bandwidth.is_limited(now);
         let count = inputs.len() as u64;
         let mut inputs = inputs.into_iter();
         let handled = inputs.try_for_each(|input| process.handle(input, time));
@@ -361,8 +363,9 @@ impl World {
         let mut add = |at, input| {
             self.agenda.add(at, Event::Input { broker, pid: Some(pid), input });
         };
-        for job in flushed.syncs {
-            add(now + self.random.range(sync.0, sync.1) * factor, Input::Job(job));
+        for (job, size) in flushed.syncs {
+            let written = machine.disk_bandwidth.pass(size, now);
+            add(written + self.random.range(sync.0, sync.1) * factor, Input::Job(job));
         }
         // A tight run sends 2 KB where a broker sends 4 MiB. With equally long reads, its disk
         // would need minutes for the backlog of a few seconds. Paced reads stay long, so that the
@@ -378,7 +381,8 @@ impl World {
             add(now + self.random.range(TURN_COST, MS), Input::Job(job));
         }
         if flushed.journal_began {
-            add(now + self.random.range(sync.0, sync.1) * factor, Input::Journal);
+            let written = machine.disk_bandwidth.pass(0, now);
+            add(written + self.random.range(sync.0, sync.1) * factor, Input::Journal);
         }
         if let Some(due) = flushed.lazy_due {
             add(due.max(now), Input::LazyMarks);
@@ -457,6 +461,7 @@ impl World {
         if !self.are_acquainted(from, to) {
             return;
         }
+        let Some(sent) = self.network.transmit(from, to, &packet, self.now) else { return };
         let [first, again] = self.network.arrivals(from, to, self.now, &mut self.random);
         if self.options.tls && first.is_some() {
             packet = self.network.through_tls(from, to, packet);
@@ -465,7 +470,7 @@ impl World {
         if let Some(at) = again.filter(|_| !matches!(packet, Packet::Call(_))) {
             self.agenda.add(at, Event::Replay { broker: to, route, packet: packet.clone() });
         }
-        if let Some(mut at) = first {
+        if let Some(mut at) = first.map(|at| at.max(sent)) {
             // Calls have a connection of their own, which may stall while replication goes on.
             if let Packet::Call(message) = &packet {
                 at += self.way();

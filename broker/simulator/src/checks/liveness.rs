@@ -40,6 +40,7 @@ const SCRUB: Micros = 100 * MS;
 const MOST_ROUNDS: u32 = 3;
 
 const NAME_ROUNDS: &str = "liveness: few rounds";
+const NAME_STEADY: &str = "liveness: no leader changes without a fault";
 const NAME_PROBE: &str = "liveness: an acked probe";
 const NAME_EQUAL: &str = "liveness: equal replicas";
 
@@ -72,6 +73,7 @@ impl World {
             machine.hung_until = 0;
             machine.slow = (1, 0);
             machine.slow_disk = (1, 0);
+            machine.disk_bandwidth = Default::default();
             machine.storage.set_capacity(None);
             if !machine.power_off {
                 machine.storage.clear_faults();
@@ -351,7 +353,17 @@ impl World {
         }
         // Where packets are lost all the time, each loss is a fault of its own.
         let is_fair = self.options.weather.loss_percent <= 1;
+        let has_restarts = self.last_pid > self.machines.len() as u64;
+        let is_healthy = self.fault_count == 0
+            && !has_restarts
+            && self.options.weather.loss_percent == 0
+            && !self.options.workload.moves;
         for (key, round) in self.undisturbed_rounds() {
+            let must_be_steady =
+                is_healthy && !self.is_corrupt(key) && key.topic == key_of(0).topic;
+            demand(NAME_STEADY, !must_be_steady || round == FIRST_ROUND, || {
+                format!("{key} is in round {round}")
+            })?;
             let healed = self.rounds_at_heal.get(&key).copied().unwrap_or(FIRST_ROUND);
             // Each corrupt replica is a fault, which may be found only after the heal.
             let corrupt_count = self.invariants.corruption.count(key) as u32;

@@ -20,7 +20,7 @@ use synod_node::metadata_quorum::{
     Control, GroupParts, KeepMembership, METADATA_KEY, Publish, known_starts, open_metadata,
 };
 use synod_node::partition::{Copies, EndReason, Partition, Past};
-use synod_node::shard::{Bottleneck, CompactionTurn, Place, Shard, ShardParts};
+use synod_node::shard::{CompactionTurn, Place, Shard, ShardParts};
 use synod_paxos::NodeId;
 use synod_server::simulation::{
     ImagePublisher, Introduction, id_of, membership_of, sole_membership,
@@ -29,6 +29,7 @@ use synod_server::simulation::{
 use super::archive::ArchiveTask;
 use crate::agenda::Micros;
 use crate::checks::markers::Outgoing;
+use crate::cluster::bandwidth::Bandwidth;
 use crate::cluster::calls::Outbox;
 use crate::cluster::entry::Entry;
 use crate::cluster::journal::Journal;
@@ -80,6 +81,7 @@ pub(crate) struct Machine {
     /// How many times as long as usual everything takes, and until when.
     pub(crate) slow: (u64, Micros),
     pub(crate) slow_disk: (u64, Micros),
+    pub(crate) disk_bandwidth: Bandwidth,
     pub(crate) clock_ms: i64,
     /// The power goes off at some operation.
     pub(crate) power_off: bool,
@@ -114,6 +116,7 @@ impl Machine {
             will_wake: false,
             slow: (1, 0),
             slow_disk: (1, 0),
+            disk_bandwidth: Bandwidth::default(),
             clock_ms: crate::checks::history::FIRST_TIMESTAMP,
             power_off: false,
             was_full: false,
@@ -215,7 +218,7 @@ impl Machine {
                 .collect(),
             transport: Box::new(outbox.clone()),
         });
-        let mut shard = Shard::new(ShardParts {
+        Shard::new(ShardParts {
             place: Place { broker, incarnation, shard: 0, shard_count: 1 },
             configs: setting.configs(self.id, &mut random),
             data_dir: data_dir.clone(),
@@ -232,12 +235,7 @@ impl Machine {
             control,
             directory,
             metrics: Arc::default(),
-        });
-        let bandwidth = Bottleneck::Bandwidth { operation_size: 500 };
-        let bottleneck =
-            random.pick(&[Bottleneck::None, Bottleneck::Latency, Bottleneck::Latency, bandwidth]);
-        shard.set_bottleneck(bottleneck, bottleneck != Bottleneck::None);
-        shard
+        })
     }
 
     /// The first part of a start with the real controller: takes the disk. `fresh` is what a new

@@ -1,7 +1,8 @@
 //! The simulated network. Each directed link can delay, lose, duplicate and reorder messages,
-//! stall, or be cut.
+//! stall, be narrow, drop large packets, or be cut.
 
-use crate::agenda::Micros;
+use crate::agenda::{Micros, SECOND};
+use crate::cluster::bandwidth::Bandwidth;
 use crate::cluster::process::Packet;
 use synod_log::random::Random;
 use synod_node::messages::ControlMessage;
@@ -34,8 +35,18 @@ impl Weather {
 /// What a spoiled link loses.
 const SPOILED_LOSS_PERCENT: u64 = 50;
 
+/// The largest packet that passes a link with a wrong MTU.
+const MTU: u64 = 1_400;
+
+/// A connection passes nothing after such a loss, until the server replaces it.
+const RECONNECT: Micros = 5 * SECOND;
+
 #[derive(Debug, Default)]
 struct Link {
+    bandwidth: Bandwidth,
+    drops_large_until: Micros,
+    /// The connection of the shards waits for a dropped packet until then.
+    stuck_until: Micros,
     /// Its TLS, if it has been used since it was cut.
     tunnel: Option<Box<Tunnel>>,
     /// How many faults cut it at the moment.
@@ -63,6 +74,36 @@ impl Network {
 
     fn link(&mut self, from: usize, to: usize) -> &mut Link {
         &mut self.links[from * self.count + to]
+    }
+
+    /// When the last byte of a packet leaves, if it does. Only the connection of the shards sends
+    /// enough for that to matter.
+    pub(crate) fn transmit(
+        &mut self,
+        from: usize,
+        to: usize,
+        packet: &Packet,
+        now: Micros,
+    ) -> Option<Micros> {
+        let Packet::Messages(messages) = packet else { return Some(now) };
+        let size = messages.iter().map(|message| message.payload_size() as u64).sum();
+        let link = self.link(from, to);
+        if size > MTU && now >= link.stuck_until {
+            link.stuck_until = link.drops_large_until.min(now + RECONNECT);
+        }
+        (now >= link.stuck_until).then(|| link.bandwidth.pass(size, now))
+    }
+
+    pub(crate) fn narrow(&mut self, links: &[(usize, usize)], rate: u64, until: Micros) {
+        for (from, to) in links {
+            self.link(*from, *to).bandwidth.limit(rate, until);
+        }
+    }
+
+    pub(crate) fn drop_large_packets(&mut self, links: &[(usize, usize)], until: Micros) {
+        for (from, to) in links {
+            self.link(*from, *to).drops_large_until = until;
+        }
     }
 
     /// When a packet sent now arrives: not at all, once, or more often.
@@ -154,6 +195,9 @@ impl Network {
             link.cuts = 0;
             link.clogged_until = link.clogged_until.min(now);
             link.spoiled_until = 0;
+            link.bandwidth = Bandwidth::default();
+            link.drops_large_until = 0;
+            link.stuck_until = 0;
             link.last_arrival = link.last_arrival.min(now);
         }
     }

@@ -19,10 +19,7 @@ use synod_node::limits::REOPEN_FREE_SIZE;
 use synod_node::messages::{ControlMessage, Incarnation, PartitionMessage};
 use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
 use synod_node::metadata_quorum::METADATA_KEY;
-use synod_node::partition::{
-    AppendItem, AppendOutcome, AppendReply, AppendRequest, DeletionError, OpenError, Partition,
-    PartitionError,
-};
+use synod_node::partition::{AppendRequest, DeletionError, OpenError, Partition, PartitionError};
 use synod_node::reply::Reply;
 use synod_node::shard::{Done, Shard, ShardRequest, Sync, Work};
 use synod_node::state_log::{Now, Request};
@@ -36,6 +33,8 @@ use crate::checks::markers::Outgoing;
 use crate::checks::snapshot::Snapshots;
 use crate::cluster::calls::Outbox;
 use crate::cluster::journal::Journal;
+use crate::cluster::produce_requests::ProduceRequests;
+use crate::cluster::sync_meter::SyncMeter;
 use crate::workloads::request::{Answered, Produce};
 
 /// Ticks between two scrubs of a process that scrubs rarely.
@@ -106,7 +105,8 @@ pub(crate) struct Flushed {
     pub(crate) packets: BTreeMap<NodeId, Vec<PartitionMessage>>,
     pub(crate) control: BTreeMap<NodeId, Vec<ControlMessage>>,
     pub(crate) calls: Vec<(NodeId, ControlMessage)>,
-    pub(crate) syncs: Vec<u64>,
+    /// Each with the bytes that it writes.
+    pub(crate) syncs: Vec<(u64, u64)>,
     /// Each with whether it reads the records for one message, and is not paced.
     pub(crate) background: Vec<(u64, bool)>,
     pub(crate) cached_reads: Vec<u64>,
@@ -121,13 +121,6 @@ pub(crate) struct Flushed {
     pub(crate) ended: Vec<Arc<Ended>>,
     /// Partition, round, and where the log starts since records were deleted.
     pub(crate) deleted: Vec<(PartitionKey, u32, u64)>,
-}
-
-/// A producer's batch that was not answered yet.
-#[derive(Debug)]
-struct Unanswered {
-    produce: Produce,
-    answer: mpsc::Receiver<Vec<AppendOutcome>>,
 }
 
 /// A deletion of records that was not answered yet.
@@ -190,7 +183,8 @@ pub(crate) struct Process {
     pub(crate) scrubs_rarely: bool,
     /// When other brokers were heard from, in milliseconds.
     contacts: BTreeMap<NodeId, u64>,
-    unanswered: Vec<Unanswered>,
+    pub(crate) meter: SyncMeter,
+    produces: ProduceRequests,
     deletions: Vec<Deletion>,
     ended: Outgoing,
 }
@@ -228,7 +222,8 @@ impl Process {
             tick_count: 0,
             scrubs_rarely: false,
             contacts: BTreeMap::new(),
-            unanswered: Vec::new(),
+            meter: SyncMeter::new(0),
+            produces: ProduceRequests::new(),
             deletions: Vec::new(),
             ended,
         }
@@ -265,6 +260,7 @@ impl Process {
     pub(crate) fn handle(&mut self, input: Input, now: Now) -> Result<(), PartitionError> {
         let _turn = waiting::forbid();
         self.outbox.set_wall_ms(now.wall_ms);
+        self.produces.set_time(now.mono_ms);
         match input {
             Input::Packet((from, _), packet) => self.handle_packet(from, packet, now),
             Input::Tick => {
@@ -348,7 +344,8 @@ impl Process {
             free_size,
             total_size: DISK_SIZE,
             is_full: free_size < REOPEN_FREE_SIZE,
-            is_stalled: self.blocked_since_ms.is_some_and(|it| now.mono_ms > it + STALL_TIMEOUT_MS),
+            is_stalled: self.blocked_since_ms.is_some_and(|it| now.mono_ms > it + STALL_TIMEOUT_MS)
+                || self.meter.stall_time().as_millis() > STALL_TIMEOUT_MS.into(),
             ..BrokerStatus::default()
         });
     }
@@ -379,16 +376,18 @@ impl Process {
     }
 
     fn produce(&mut self, produce: Produce, now: Now) -> Result<(), PartitionError> {
-        let (reply, answer) = Reply::channel();
-        let item = AppendItem::new(produce.key, produce.batch.clone());
-        let request = AppendRequest {
-            items: vec![item],
-            acks: produce.acks,
-            reply: AppendReply::Outcomes(reply),
-            share: produce.share.clone(),
-        };
-        self.unanswered.push(Unanswered { produce, answer });
-        self.shard.handle_request(ShardRequest::Append(request), now)
+        self.produces.receive(produce);
+        self.admit(now).map(drop)
+    }
+
+    /// Passes the produce requests that are admitted to the shard. Returns whether there was any.
+    fn admit(&mut self, now: Now) -> Result<bool, PartitionError> {
+        let mut has_admitted = false;
+        while let Some(request) = self.produces.poll_admitted() {
+            self.shard.handle_request(ShardRequest::Append(request), now)?;
+            has_admitted = true;
+        }
+        Ok(has_admitted)
     }
 
     /// Ends a turn, and those that follow at once: newly decided metadata is followed, and the
@@ -411,7 +410,8 @@ impl Process {
                 }
                 self.shard.handle_image(&image)?;
             }
-            if !self.ask_controller() && !is_news {
+            let has_admitted = self.admit(now)?;
+            if !self.ask_controller() && !is_news && !has_admitted {
                 self.archive.iter_mut().for_each(|it| it.poll(now));
                 return Ok(());
             }
@@ -434,6 +434,7 @@ impl Process {
     // ---- the device --------------------------------------------------------------------------
 
     fn finish_job(&mut self, job: u64) -> Result<(), PartitionError> {
+        self.meter.end(job, &mut self.shard);
         let Some(job) = self.jobs.remove(&job) else { return Ok(()) };
         let done = self.run(job);
         let mut note = |key, result: Result<&Durable, &OpenError>| match result {
@@ -455,7 +456,10 @@ impl Process {
     }
 
     fn run(&mut self, mut job: Job) -> Done {
-        if let Job::Sync(Sync::Group(jobs)) = &mut job {
+        // The added bytes would take no time.
+        if let Job::Sync(Sync::Group(jobs)) = &mut job
+            && !self.meter.is_limited
+        {
             self.shard.extend_group(jobs);
         }
         let _other_thread = waiting::allow();
@@ -488,7 +492,8 @@ impl Process {
         flushed.lazy_due = self.journal.poll_lazy_due();
         flushed.more = self.shard.has_more();
         for sync in outputs.syncs {
-            flushed.syncs.push(self.begin_job(Job::Sync(sync)));
+            let size = self.meter.begin(self.next_job, &sync);
+            flushed.syncs.push((self.begin_job(Job::Sync(sync)), size));
         }
         for work in outputs.work {
             let is_read = matches!(&work, Work::Read(_, job) if !job.is_catch_up);
@@ -509,25 +514,10 @@ impl Process {
             reply.send(Ok(Answer::Done(Ok(()))));
         }
         flushed.calls = self.outbox.take();
-        flushed.answers = self.take_answers();
+        flushed.answers = self.produces.take_answers();
         flushed.ended = self.ended.take();
         flushed.deleted = self.take_deleted();
         flushed
-    }
-
-    /// Whatever was answered, and what was dropped without an answer.
-    fn take_answers(&mut self) -> Vec<Answered> {
-        let mut answers = Vec::new();
-        self.unanswered.retain_mut(|unanswered| {
-            let outcome = match unanswered.answer.try_recv() {
-                Ok(outcomes) => outcomes.into_iter().next(),
-                Err(TryRecvError::Empty) => return true,
-                Err(TryRecvError::Disconnected) => None,
-            };
-            answers.push(Answered { produce: unanswered.produce.clone(), outcome });
-            false
-        });
-        answers
     }
 
     fn take_deleted(&mut self) -> Vec<(PartitionKey, u32, u64)> {
@@ -545,7 +535,7 @@ impl Process {
 
     /// What was asked of it and not answered, when it ends.
     pub(crate) fn into_unanswered(self) -> Vec<Produce> {
-        self.unanswered.into_iter().map(|unanswered| unanswered.produce).collect()
+        self.produces.unanswered().cloned().collect()
     }
 
     /// The process is about to end. Some of what is in flight at the device goes on until
@@ -566,7 +556,7 @@ impl Process {
 
     /// How much waits in it.
     pub(crate) fn waiting_count(&self) -> usize {
-        self.jobs.len() + self.unanswered.len()
+        self.jobs.len() + self.produces.unanswered().count()
     }
 }
 

@@ -10,6 +10,7 @@ use crate::checks::violation::Checked;
 use crate::cluster::controller::Controller;
 use crate::cluster::machine::Machine;
 use crate::cluster::process::{Input, Process, machine_of, node};
+use crate::cluster::sync_meter::SyncMeter;
 use crate::faults::corruption::Target;
 use crate::faults::plan::{Fault, StorageFault, around};
 use crate::world::{Event, World};
@@ -40,8 +41,17 @@ impl World {
     pub(crate) fn strike(&mut self, fault: Fault) {
         let now = self.now;
         self.trace.say(now, format_args!("fault: {fault:?}"));
-        self.fault_count += 1;
+        // Overload is no reason for a new leader.
+        let is_overload = matches!(fault, Fault::NarrowDisks { .. } | Fault::NarrowLinks { .. });
+        self.fault_count += u32::from(!is_overload);
         match fault {
+            Fault::NarrowLinks { links, rate, lasts } => {
+                self.network.narrow(&links, rate, now + lasts)
+            }
+            Fault::LargePacketsLost { links, lasts } => {
+                self.network.drop_large_packets(&links, now + lasts)
+            }
+            Fault::NarrowDisks { brokers, rate, lasts } => self.narrow_disks(&brokers, rate, lasts),
             Fault::Cut { links, lasts } => {
                 self.part(&links);
                 self.agenda.add(now + lasts, Event::Undo(Undo::Restore(links)));
@@ -290,7 +300,10 @@ impl World {
     /// A process has just started.
     pub(crate) fn started(&mut self, broker: usize, pid: u64) -> Checked {
         let rarely = self.options.is_lean && !self.invariants.corruption.has_struck(node(broker));
-        self.machines[broker].process.iter_mut().for_each(|it| it.scrubs_rarely = rarely);
+        if let Some(process) = &mut self.machines[broker].process {
+            process.scrubs_rarely = rarely;
+            process.meter = SyncMeter::new(self.random.next());
+        }
         self.turn(broker, Vec::new())?;
         let first = self.now + self.random.range(MS, 100 * MS);
         self.agenda.add(first, Event::Tick { broker, pid });
@@ -314,6 +327,12 @@ impl World {
         };
         let storage = &self.machines[broker].storage;
         storage.schedule(storage.operation_count(), fault);
+    }
+
+    fn narrow_disks(&mut self, brokers: &[usize], rate: u64, lasts: Micros) {
+        for broker in brokers {
+            self.machines[*broker].disk_bandwidth.limit(rate, self.now + lasts);
+        }
     }
 
     fn set_failing(&self, brokers: &[usize], failing: bool) {

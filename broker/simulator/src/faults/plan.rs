@@ -59,6 +59,12 @@ pub(crate) enum Fault {
     Cut { links: Vec<(usize, usize)>, lasts: Micros },
     /// Packets to or from a broker wait, and then all arrive at once.
     Clog { links: Vec<(usize, usize)>, lasts: Micros },
+    /// These links pass only `rate` bytes a second.
+    NarrowLinks { links: Vec<(usize, usize)>, rate: u64, lasts: Micros },
+    /// These links drop large packets, as with a wrong MTU.
+    LargePacketsLost { links: Vec<(usize, usize)>, lasts: Micros },
+    /// These disks write only `rate` bytes a second.
+    NarrowDisks { brokers: Vec<usize>, rate: u64, lasts: Micros },
     /// The process ends; the page cache stays.
     Kill { broker: usize, down: Micros },
     /// The machine ends: what was not synced is kept, lost or torn.
@@ -135,10 +141,10 @@ pub(crate) struct Planned {
 /// Everything that goes wrong in a run, by time.
 pub(crate) fn plan(seed: u64, options: &Options) -> Vec<Planned> {
     let mut random = Random::of(seed, 2);
-    let mut planned = Vec::new();
     if options.faults.is_empty() {
-        return planned;
+        return Vec::from_iter(overload(seed, options, 70));
     }
+    let mut planned = Vec::new();
     let mut at = random.range(200, 800) * MS;
     while at < options.horizon {
         let kind = random.pick(&options.faults);
@@ -151,7 +157,34 @@ pub(crate) fn plan(seed: u64, options: &Options) -> Vec<Planned> {
     planned.extend(older_copy(seed, options));
     planned.extend(failing_disk(seed, options).into_iter().flatten());
     planned.extend(hung_disk(seed, options));
+    planned.extend(overload(seed, options, 15));
+    planned.extend(wrong_mtu(seed, options));
     planned
+}
+
+/// All disks or all links are too narrow for a heavy load, in some percent of the runs.
+fn overload(seed: u64, options: &Options, percent: u64) -> Option<Planned> {
+    let mut random = Random::of(seed, 43);
+    let at = random.range(SECOND, options.horizon / 2);
+    let lasts = options.horizon - at;
+    let rate = random.pick(&[500_000, 2_000_000]);
+    let brokers = Vec::from_iter(0..options.broker_count);
+    let fault = if random.chance(50) {
+        Fault::NarrowDisks { brokers, rate, lasts }
+    } else {
+        let links = brokers.iter().flat_map(|broker| around(brokers.len(), *broker)).collect();
+        Fault::NarrowLinks { links, rate: rate / 4, lasts }
+    };
+    random.chance(percent).then_some(Planned { at, fault })
+}
+
+/// One broker's links drop large packets, in some runs.
+fn wrong_mtu(seed: u64, options: &Options) -> Option<Planned> {
+    let mut random = Random::of(seed, 44);
+    let at = random.range(SECOND, options.horizon / 2);
+    let links = around(options.broker_count, random.index(options.broker_count));
+    let fault = Fault::LargePacketsLost { links, lasts: random.range(SECOND, 8 * SECOND) };
+    random.chance(10).then_some(Planned { at, fault })
 }
 
 /// One disk or all of them fail briefly, in some runs. A later power cut shows what they hold.

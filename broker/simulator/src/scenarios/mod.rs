@@ -5,6 +5,7 @@
 //! several seeds, so that it cannot depend on one order of events.
 
 mod metadata;
+mod overload;
 mod partial_outage;
 mod storage;
 

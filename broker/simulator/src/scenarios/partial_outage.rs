@@ -67,6 +67,34 @@ fn clients_make_progress_while_one_broker_has_a_bad_disk_or_no_peers() {
 }
 
 #[test]
+fn leader_whose_large_packets_are_lost_is_replaced_and_does_not_lead_again_soon() {
+    for broker in 0..BROKER_COUNT {
+        let both = around(BROKER_COUNT, broker);
+        let outgoing = both.iter().copied().filter(|(from, _)| *from == broker).collect();
+        for links in [both, outgoing] {
+            let mut world = quiet_cluster(1, 3);
+            world.strike(Fault::LargePacketsLost { links, lasts: 10 * LIMIT });
+            assert_eq!(world.check_progress(), Ok(()));
+            let rounds = world.controller.rounds();
+            (0..4).for_each(|_| assert_eq!(world.check_progress(), Ok(())));
+            assert_eq!(world.controller.rounds(), rounds);
+        }
+    }
+}
+
+#[test]
+fn leader_stays_while_the_disks_of_both_followers_are_full() {
+    let mut world = quiet_cluster(1, 3);
+    let leader = world.leader(key_of(0)).unwrap();
+    let round = world.controller.rounds()[&key_of(0)];
+    for broker in (0..BROKER_COUNT).filter(|broker| *broker != leader) {
+        world.strike(Fault::DiskFull { broker, lasts: 2 * LIMIT });
+    }
+    assert_eq!(world.check_progress().map_err(|it| it.invariant), Err(PROGRESS));
+    assert_eq!(world.controller.rounds()[&key_of(0)], round);
+}
+
+#[test]
 fn disks_that_hang_or_fill_together_change_no_leader() {
     let lasts = LIMIT + SECOND;
     for is_hung in [true, false] {
