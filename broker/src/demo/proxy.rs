@@ -10,6 +10,7 @@ mod pump;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::num::NonZeroU32;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
@@ -46,6 +47,11 @@ pub enum Link {
     /// Connections that stand lose their other end without being told: what is sent on them goes
     /// nowhere. New ones pass.
     HalfOpen,
+    /// Each connection passes this many bytes a second.
+    Narrow(NonZeroU32),
+    /// A connection passes nothing after more bytes at once than fit into a small packet, as with
+    /// a wrong MTU. It is reset when the sender's kernel would give up.
+    DropsLargePackets,
 }
 
 type Identify = fn(&[u8]) -> Dialer;

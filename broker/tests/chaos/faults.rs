@@ -2,6 +2,7 @@
 //! Clients still reach it. `faults.c` injects the first two kinds, and the proxies the third.
 
 use std::fs::File;
+use std::num::NonZeroU32;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -18,6 +19,8 @@ use super::scrape::{says, until};
 const DISK: u64 = 0;
 const SYNC_DELAY: u64 = 8;
 const CLOCK_OFFSET: u64 = 16;
+
+const NARROW_RATE: NonZeroU32 = NonZeroU32::new(2_000_000).unwrap();
 
 /// A fault of one broker. It lasts until [`TestCluster::repair`], also across restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,10 +41,14 @@ pub(crate) enum Fault {
     Isolated,
     CannotSend,
     CannotReceive,
+    /// Each connection to a peer passes 2 MB/s.
+    NarrowLinks,
+    /// Heartbeats pass between the broker and its peers, and larger batches do not.
+    WrongMtu,
 }
 
 impl Fault {
-    pub(crate) const ALL: [Fault; 10] = [
+    pub(crate) const ALL: [Fault; 11] = [
         Fault::HungDisk,
         Fault::Isolated,
         // Beyond the default retention.
@@ -53,6 +60,7 @@ impl Fault {
         Fault::HungSyncs,
         Fault::WrongClock(-8 * 24 * 3600),
         Fault::CannotReceive,
+        Fault::NarrowLinks,
     ];
 }
 
@@ -70,6 +78,8 @@ impl TestCluster {
             Fault::FullDisk => self.control(node, DISK, 4),
             Fault::FailingDisk => self.control(node, DISK, 5),
             Fault::WrongClock(seconds) => self.control(node, CLOCK_OFFSET, seconds),
+            Fault::NarrowLinks => self.links().set_around(node, Link::Narrow(NARROW_RATE)),
+            Fault::WrongMtu => self.links().set_around(node, Link::DropsLargePackets),
             Fault::Isolated => peers.for_each(|it| self.links().set_both(node, it, Link::Silent)),
             Fault::CannotSend => peers.for_each(|it| self.links().set(node, it, Link::Silent)),
             Fault::CannotReceive => peers.for_each(|it| self.links().set(it, node, Link::Silent)),

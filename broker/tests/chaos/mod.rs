@@ -27,6 +27,7 @@ mod low_disk;
 mod moves;
 mod operator;
 mod outage;
+mod overload;
 mod power_cut;
 mod probe;
 mod redirects;

@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::Link;
 
@@ -16,6 +16,12 @@ const CHUNK_SIZE: usize = 64 << 10;
 
 /// Chunks on their way in one direction; beyond it the sender is held back as TCP does.
 const CHUNKS: usize = 64;
+
+/// The most bytes at once that pass [`Link::DropsLargePackets`].
+const MTU: usize = 1400;
+
+/// For how long a broker's kernel sends a lost packet again.
+const RETRANSMISSION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Bytes, and when they may be written.
 type Chunk = (Instant, Vec<u8>);
@@ -130,6 +136,14 @@ async fn write(
         sleep_until(due).await;
         if link.wait_for(|link| *link != Link::Silent).await.is_err() {
             return Ok(());
+        }
+        let state = *link.borrow();
+        match state {
+            Link::Narrow(rate) => sleep(Duration::from_secs(bytes.len() as u64) / rate.get()).await,
+            Link::DropsLargePackets if bytes.len() > MTU => {
+                drop(timeout(RETRANSMISSION_TIMEOUT, link.wait_for(|link| *link != state)).await?);
+            }
+            _ => {}
         }
         to.write_all(&bytes).await?;
     }

@@ -76,8 +76,9 @@ async fn late_roles(fault: Fault, is_controller: bool) -> Vec<String> {
     let client = cluster.admin().await.cluster().clone();
     let filler = Producer::new(client.clone(), ProducerConfig::default()).expect("a producer");
     cluster.inject(*victim, fault);
-    if fault == Fault::FullDisk {
-        // The probes alone would take minutes to use up the preallocated space.
+    if matches!(fault, Fault::FullDisk | Fault::WrongMtu) {
+        // The probes alone would take minutes to use up the preallocated space, and fit into
+        // small packets.
         for _ in 0..4 {
             drop(filler.send(ProducerRecord::new(TOPIC).value(vec![0; 900_000])).await);
         }
@@ -115,9 +116,9 @@ async fn clients_leave_a_controller_that_cannot_send_to_its_peers() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "manual: takes five minutes; a step of .ci/long"]
 async fn clients_recover_from_every_partial_outage() {
-    use Fault::{CannotReceive, CannotSend, FullDisk, HungDisk, HungSyncs, Isolated};
+    use Fault::{CannotReceive, CannotSend, FullDisk, HungDisk, HungSyncs, Isolated, WrongMtu};
     let filter = env::var("SYNOD_OUTAGE_CASES").unwrap_or_default();
-    let faults = [HungDisk, HungSyncs, FullDisk, Isolated, CannotSend, CannotReceive];
+    let faults = [HungDisk, HungSyncs, FullDisk, Isolated, CannotSend, CannotReceive, WrongMtu];
     let mut cases =
         [false, true].map(|is_controller| faults.map(|it| (it, is_controller))).concat();
     cases.retain(|(fault, is_controller)| case_name(*fault, *is_controller).contains(&filter));
