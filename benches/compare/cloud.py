@@ -42,6 +42,7 @@ inter.broker.listener.name=PEERS
 controller.listener.names=CONTROLLER
 listener.security.protocol.map=CLIENTS:PLAINTEXT,PEERS:PLAINTEXT,CONTROLLER:PLAINTEXT
 log.segment.delete.delay.ms=1000
+log.retention.check.interval.ms=10000
 default.replication.factor=3
 min.insync.replicas=2
 """
@@ -56,7 +57,7 @@ class Zones:
         volumes: list[Volume],
         name: str,
         binary: Path | None,
-        shards: int | None,
+        variables: dict[str, str],
     ):
         self.volumes, work = volumes, volumes[0].path.parent
         self.data = [it.path / "data" for it in volumes]
@@ -70,9 +71,7 @@ class Zones:
         for proxy, peer in zip(ports[1::4], ports[2::4], strict=True):
             start_hardware(stack, work, "delay", proxy, peer, ONE_WAY_US)
         self.commands = [self.synod(it, binary) if binary else self.kafka(it) for it in range(3)]
-        self.environment = serve.environment(binary) if binary else None
-        if self.environment and shards:
-            self.environment["SYNOD_SHARDS"] = str(shards)
+        self.environment = serve.environment(binary) | variables if binary else None
         self.ready = "synod ready" if binary else "Kafka Server started"
         self.start(0, 1, 2)
 
@@ -191,9 +190,11 @@ class Comparison:
         run(*command(f"topic delete {read} {missed}"))
         return figures
 
-    def run(self, name: str, binary: Path | None) -> None:
+    def run(self, name: str, binary: Path | None, variables: dict[str, str]) -> None:
+        if self.options.shards:
+            variables = variables | {"SYNOD_SHARDS": str(self.options.shards)}
         with ExitStack() as stack:
-            zones = Zones(stack, self.volumes, name, binary, self.options.shards)
+            zones = Zones(stack, self.volumes, name, binary, variables)
             warm = min(self.options.warm, 4) if binary else self.options.warm
             progress(f"warming {name} for {warm} s")
             rate = int(self.limits.bytes_per_second / 2 / 1024)
@@ -218,6 +219,7 @@ def main() -> None:
     add("--partitions", nargs="+", type=int, default=[12, 100])
     add("--scale", type=float, default=0.2, help="multiply 125 MB/s and 3,000 operations/s (0.2)")
     add("--shards", type=int, help="give each Synod broker this many shards (one for each core)")
+    add("--fixed-modes", action="store_true", help="add the last build in both fixed write modes")
     add("--warm", type=float, default=60, help="warm Kafka for this many s (60)")
     add("--ramp-up", type=float, default=8, help="fill the page cache for this many s (8)")
     add("--seconds", type=float, default=10, help="measure this long (10)")
@@ -228,7 +230,10 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="cloud-") as work, ExitStack() as stack:
         comparison = Comparison(stack, Path(work), options)
         for name, binary in [("kafka", None)] * options.kafka + options.synod:
-            comparison.run(name, binary)
+            comparison.run(name, binary, {})
+        name, binary = options.synod[-1]
+        for mode in ["always", "never"] if options.fixed_modes else []:
+            comparison.run(f"{name}-bypass-{mode}", binary, {"SYNOD_STORAGE_WAL_BYPASS": mode})
 
 
 if __name__ == "__main__":

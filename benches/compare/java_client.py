@@ -71,6 +71,7 @@ CASES = {
 
 # The flags that add a variant of each build, and their variants in systems.py.
 SYNOD_VARIANTS = {"without-wal": "nowal", "one-shard": "oneshard"}
+SYNOD_VARIANTS |= {"bypass-always": "always", "bypass-never": "never"}
 
 # The values of --kafka, and their variants in systems.py.
 KAFKA_VARIANTS = {"default": "", "synced": "synced"}
@@ -459,6 +460,10 @@ def parse_arguments() -> argparse.Namespace:
     variant = partial(add, dest="variants", action="append_const", default=[])
     variant("--without-wal", const="without-wal", help="measure each build with its WAL off too")
     variant("--one-shard", const="one-shard", help="measure each build with one shard too")
+    for mode in ("always", "never"):
+        text = f"measure each build with storage.wal_bypass={mode} too"
+        variant(f"--bypass-{mode}", const=f"bypass-{mode}", help=text)
+    add("--shared-disk", action="store_true", help="let another writer sync 150 MiB every 0.7 s")
     add(
         "--kafka",
         action="append",
@@ -533,6 +538,8 @@ def compare(arguments: argparse.Namespace) -> dict[str, Any]:
         started = start_systems(stack, arguments, jars, work, environment)
         warm_up = warm_brokers(client, started, arguments.warm)
         stack.enter_context(machine.resident_free_memory(arguments.resident_gib << 30))
+        if arguments.shared_disk:
+            stack.enter_context(machine.other_writer(work / "other"))
         reference = next((it for it in started if it.is_kafka), started[0]).name
         results, is_client_warm = [], {}
         for name in arguments.cases:
@@ -560,6 +567,7 @@ def compare(arguments: argparse.Namespace) -> dict[str, Any]:
         "brokers": arguments.brokers,
         "seconds": arguments.seconds,
         "sync_delay_us": arguments.sync_delay_us,
+        "shared_disk": arguments.shared_disk,
         "cases": {name: asdict(CASES[name]) for name in arguments.cases},
         "warm_up": warm_up,
         "is_client_warm": is_client_warm,

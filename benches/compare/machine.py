@@ -8,8 +8,11 @@ import fcntl
 import mmap
 import os
 import pathlib
+import subprocess
+import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from itertools import repeat
 
@@ -90,3 +93,22 @@ def resident_free_memory(size: int) -> Iterator[None]:
                     fcntl.fcntl(write, fcntl.F_SETPIPE_SZ, pipe_size)
                 os.splice(file.fileno(), write, mmap.PAGESIZE, block * block_size)
         yield
+
+
+@contextmanager
+def other_writer(file: pathlib.Path) -> Iterator[None]:
+    """Syncs 150 MiB, pauses for 0.7 s and repeats, as a neighbour on the same disk would."""
+    stop = threading.Event()
+    command = ["dd", "if=/dev/zero", f"of={file}", "bs=1M", "count=150", "conv=fsync"]
+
+    def write() -> None:
+        while not stop.wait(0.7):
+            subprocess.run([*command, "status=none"], check=True)
+
+    with ThreadPoolExecutor() as pool:
+        writer = pool.submit(write)
+        try:
+            yield
+        finally:
+            stop.set()
+            writer.result()

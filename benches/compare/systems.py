@@ -141,6 +141,8 @@ class Synod(System):
                 command += ["--listen", f"127.0.0.1:{kafka[n]}"]
             if variant == "nowal":
                 command += ["--set", "storage.wal_size=0"]
+            if variant in ("always", "never"):
+                command += ["--set", f"storage.wal_bypass={variant}"]
             if variant == "oneshard":
                 command += ["--shards", "1"]
             if variant == "rules":
