@@ -442,13 +442,23 @@ impl Broker {
             let hosted = image.partitions().filter(|(_, it)| it.replicas.contains(&self.id()));
             let hosted = hosted.map(|(key, _)| key);
             let awaits_leader = |key: &_| !ailing.contains(key) && self.awaits_leader(&image, *key);
-            let behind = self.behind.look(Instant::now(), out_of_sync, hosted, awaits_leader);
+            let is_new = |key: &_| self.is_created_since_startup(&image, *key) == Some(true);
+            let behind =
+                self.behind.look(Instant::now(), out_of_sync, hosted, awaits_leader, is_new);
             faults.extend(behind.into_iter().map(|key| (key, ReplicaFault::Behind)));
         }
         // A metadata log that is stopped or corrupt is the cause, and is reported already.
         let is_impaired = faults.iter().any(|(key, _)| *key == METADATA_KEY);
         let metadata_fault = self.metadata_fault().filter(|_| !is_impaired);
         Condition { stall: self.stall(), majority_lost, metadata_fault, faults }
+    }
+
+    /// Known only of a partition that still has its first leader.
+    fn is_created_since_startup(&self, image: &MetadataImage, key: PartitionKey) -> Option<bool> {
+        let topic = image.topic_by_id(TopicId::of(key))?;
+        let partition = topic.partition(key.partition)?;
+        let is_first_round = partition.round == image.first_round(&topic.name);
+        is_first_round.then_some(partition.since > image.broker(self.id())?.since)
     }
 
     /// Whether a partition is about to get a new leader, or this broker is assigned to lead it and

@@ -26,13 +26,15 @@ enum Since {
 impl Behind {
     /// Takes the replicas that are not in sync `now`. Returns those to report. While a partition
     /// `awaits_leader`, nothing is known of its replica, which therefore stays as it was. At first
-    /// all `hosted` replicas count as lagging.
+    /// all `hosted` replicas count as lagging, except that one that `is_new` since the startup has
+    /// missed nothing.
     pub(crate) fn look(
         &self,
         now: Instant,
         behind: impl Iterator<Item = PartitionKey>,
         hosted: impl Iterator<Item = PartitionKey>,
         awaits_leader: impl Fn(&PartitionKey) -> bool,
+        is_new: impl Fn(&PartitionKey) -> bool,
     ) -> Vec<PartitionKey> {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let unknown: Vec<_> = match &*known {
@@ -41,6 +43,7 @@ impl Behind {
         };
         let since = |key: &PartitionKey| match &*known {
             Some(before) => before.get(key).copied().unwrap_or(Since::Moment(now)),
+            None if is_new(key) => Since::Moment(now),
             None => Since::Start,
         };
         let behind: BTreeMap<PartitionKey, Since> =
@@ -65,20 +68,30 @@ mod tests {
     fn replica_that_has_not_caught_up_since_startup_lags_across_a_failover() {
         let key = PartitionKey { topic: [1; 16], partition: 0 };
         let (behind, now) = (Behind::default(), Instant::now());
-        let leaderless = || behind.look(now, empty(), once(key), |_| true);
+        let leaderless = || behind.look(now, empty(), once(key), |_| true, |_| false);
         assert_eq!(leaderless(), [key]);
-        assert_eq!(behind.look(now, once(key), once(key), |_| false), [key]);
+        assert_eq!(behind.look(now, once(key), once(key), |_| false, |_| false), [key]);
         assert_eq!(leaderless(), [key]);
-        assert_eq!(behind.look(now, empty(), once(key), |_| false), []);
+        assert_eq!(behind.look(now, empty(), once(key), |_| false, |_| false), []);
         assert_eq!(leaderless(), [], "it had caught up");
+    }
+
+    #[test]
+    fn replica_created_between_startup_and_the_first_look_is_reported_only_if_it_stays_behind() {
+        let key = PartitionKey { topic: [1; 16], partition: 0 };
+        let (behind, start) = (Behind::default(), Instant::now());
+        let look = |now| behind.look(now, once(key), once(key), |_| false, |_| true);
+        assert_eq!(look(start), []);
+        assert_eq!(look(start + LAG_TIMEOUT), [key]);
     }
 
     #[test]
     fn brief_lag_is_reported_only_at_startup() {
         let key = |partition| PartitionKey { topic: [1; 16], partition };
         let (behind, start) = (Behind::default(), Instant::now());
-        let look =
-            |now, keys: &[u32]| behind.look(now, keys.iter().copied().map(key), empty(), |_| false);
+        let look = |now, keys: &[u32]| {
+            behind.look(now, keys.iter().copied().map(key), empty(), |_| false, |_| false)
+        };
         assert_eq!(look(start, &[0, 1]), [key(0), key(1)], "they have yet to catch up");
         assert_eq!(look(start, &[1]), [key(1)]);
         assert_eq!(look(start, &[0, 1]), [key(1)], "the first one was there");
