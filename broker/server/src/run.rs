@@ -334,7 +334,8 @@ impl Server {
         let (links, presences) = (peers.control_links(), peers.presences());
         let queues = ControlQueues::new(requests, incoming, links.clone(), presences);
         let start = |index, storage: Storage, inbox, duty| {
-            let (broker, peers) = (broker.clone(), peers.clone());
+            let broker = broker.clone();
+            let peers = peers.clone();
             let parts = EventLoopParts { index, broker, storage, inbox, peers, duty };
             ShardThread::start(parts).map_err(ServeError::Thread)
         };

@@ -79,7 +79,8 @@ mod tests {
     #[test]
     fn replica_created_between_startup_and_the_first_look_is_reported_only_if_it_stays_behind() {
         let key = PartitionKey { topic: [1; 16], partition: 0 };
-        let (behind, start) = (Behind::default(), Instant::now());
+        let behind = Behind::default();
+        let start = Instant::now();
         let look = |now| behind.look(now, once(key), once(key), |_| false, |_| true);
         assert_eq!(look(start), []);
         assert_eq!(look(start + LAG_TIMEOUT), [key]);
@@ -88,7 +89,8 @@ mod tests {
     #[test]
     fn brief_lag_is_reported_only_at_startup() {
         let key = |partition| PartitionKey { topic: [1; 16], partition };
-        let (behind, start) = (Behind::default(), Instant::now());
+        let behind = Behind::default();
+        let start = Instant::now();
         let look = |now, keys: &[u32]| {
             behind.look(now, keys.iter().copied().map(key), empty(), |_| false, |_| false)
         };

@@ -159,7 +159,8 @@ impl EventLoop {
     /// process must exit without sending further responses.
     pub(super) async fn run(mut self) -> Result<(), PartitionError> {
         let reader = self.channels.as_ref().map(|channels| channels.image.clone());
-        let (mut images, mut ticks) = (pin!(images(reader)), pin!(ticks()));
+        let mut images = pin!(images(reader));
+        let mut ticks = pin!(ticks());
         let (mut events, mut messages) = (Vec::new(), Vec::new());
         let mut only_follows = false;
         let (mut turn_began, mut busy) = (Instant::now(), Duration::ZERO);

@@ -75,7 +75,8 @@ impl EventLoop {
         }
         self.syncs.out += 1;
         let began = Instant::now();
-        let (kind, result) = (sync.kind(), Ok(sync.run()));
+        let kind = sync.kind();
+        let result = Ok(sync.run());
         let report = JobReport { result, waited: Duration::ZERO, took: began.elapsed() };
         self.handle_event(Event::Synced { report, kind })?;
         Ok(true)
@@ -91,7 +92,8 @@ impl EventLoop {
 
     fn submit_sync(&mut self, sync: Sync) {
         self.syncs.out += 1;
-        let (events, kind) = (self.events.clone(), sync.kind());
+        let events = self.events.clone();
+        let kind = sync.kind();
         if let Sync::Group(jobs) = sync {
             assert!(self.syncs.group.is_empty(), "a shard has one group at a time");
             self.syncs.group = jobs;

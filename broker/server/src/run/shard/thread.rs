@@ -65,7 +65,8 @@ impl ShardThread {
         let (give, given) = std::sync::mpsc::sync_channel::<Runtime>(1);
         let thread = std::thread::Builder::new().name(name).spawn(move || {
             let Ok(runtime) = given.recv() else { return };
-            let (local, id) = (LocalSet::new(), broker.id());
+            let local = LocalSet::new();
+            let id = broker.id();
             let timer = TaskTimer { broker: broker.clone() };
             local.spawn_local(read_peers(introduced, timer.clone()));
             local.spawn_local(serve_connections(accepted, timer.clone(), serving));

@@ -81,7 +81,8 @@ mod tests {
         let tasks = LocalSet::new();
         tasks.spawn_local(slices.clone().renew());
         let connections = Vec::from_iter((0..200).map(|number| {
-            let (own, served) = (slices.clone(), served.clone());
+            let own = slices.clone();
+            let served = served.clone();
             tasks.spawn_local(slices.clone().run(async move {
                 own.used.set(own.length);
                 served.borrow_mut().push(number);

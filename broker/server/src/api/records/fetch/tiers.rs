@@ -107,14 +107,17 @@ async fn read_cold(
 /// is read from it.
 async fn load_slowly(log: &LogView, device: &DeviceBudget, from: u64, size: usize, used: usize) {
     const PAUSE_PARTS: u32 = 4;
-    let (cold, began_ms, end) = (log.clone(), clock::now().mono_ms, log.end());
+    let cold = log.clone();
+    let began_ms = clock::now().mono_ms;
+    let end = log.end();
     // The following read reports an error.
     let _ = tokio::task::spawn_blocking(move || cold.load_in_background(from, size)).await;
     let pause = Duration::from_millis(device.pause_ms(size as u64, began_ms, clock::now().mono_ms));
     if pause.is_zero() {
         // Keep the device working while the response is on its way.
         let cold = log.clone();
-        return drop(tokio::task::spawn_blocking(move || cold.prefetch(from, 2 * size)));
+        tokio::task::spawn_blocking(move || cold.prefetch(from, 2 * size));
+        return;
     }
     let growth = size / 8 / (1 + used / size.max(1));
     for _ in 0..PAUSE_PARTS {
