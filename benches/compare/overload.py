@@ -55,6 +55,7 @@ class Producer:
         self.interval = size / rate
         self.latencies: list[float] = []
         self.failure_count = 0
+        self.acknowledged = threading.Event()
         self.stop = threading.Event()
 
     def note_delivery(self, error: Any, message: Any) -> None:
@@ -62,6 +63,7 @@ class Producer:
             self.failure_count += 1
         else:
             self.latencies.append(message.latency())
+            self.acknowledged.set()
 
     def run(self) -> None:
         due = time.monotonic()
@@ -187,8 +189,9 @@ class Trials:
         self.evict()
         figures = {"cold_mb_s": self.read(topic)}
         self.evict()
-        with self.producing("quiet", 100, 500):
-            time.sleep(1)
+        with self.producing("quiet", 100, 500) as quiet:
+            if not quiet.acknowledged.wait(30):
+                raise RuntimeError("no record of the quiet topic was acknowledged for 30 s")
             figures["cold_beside_producer_mb_s"] = self.read(topic)
         figures["cached_mb_s"] = self.read(topic)
         figures["cached_with_min_bytes_mb_s"] = self.read(topic, 1 << 20)
