@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::chaos::figures::Figures;
+use crate::chaos::scrape::has_said;
 use crate::chaos::{promised, variable};
 use crate::support::batch::Batch;
 use crate::support::wire::{Connection, produce_request};
@@ -144,6 +145,10 @@ async fn without_a_majority_decided_records_are_read_and_produce_is_refused_for_
         assert!(healed <= promised(HEAL_LIMIT), "{loss:?}: {healed:?}");
         loss.heal(&mut cluster, lost[1]);
         assert_eq!(read(&client, &topic).await, (0..RECORDS).collect::<Vec<_>>(), "they stay");
+    }
+    for node in cluster.nodes() {
+        let is_blamed = has_said(&cluster, node, &["sends heartbeats but cannot replicate"]);
+        assert!(!is_blamed, "broker {node} blames a survivor for the outage");
     }
 }
 

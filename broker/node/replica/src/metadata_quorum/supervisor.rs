@@ -172,7 +172,7 @@ impl Supervisor {
 }
 
 /// Finds the leaders that `records` replace although their heartbeats have reached a majority all
-/// the time.
+/// the time. A new link does not count: the leader may have resigned before it came up.
 fn note_replication_failures(
     pacing: &mut Pacing,
     resignations: &Resignations,
@@ -184,7 +184,7 @@ fn note_replication_failures(
         if let MetadataRecord::LeaderAssigned { topic, partition, replicas, .. } = record
             && let Some(resigned) = resignations.get(&topic.partition(*partition))
             && resigned.reason == ResignReason::QuorumLost
-            && connectivity.is_steady(resigned.broker, replicas)
+            && connectivity.is_calm(resigned.broker, replicas)
             && let Some(broker) = image.broker(resigned.broker)
             && !pacing.is_on_probation(broker.id, broker.incarnation)
         {

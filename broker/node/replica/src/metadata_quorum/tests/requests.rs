@@ -165,11 +165,29 @@ fn resignations_and_nominations_move_leaders() {
     world.pass(100);
     world.ask(moved.leader.0, nominate(moved.leader));
     world.pass(4);
-    assert_eq!(world.partition(1, 0), moved, "it lost its quorum although all links were up");
-    world.pass(6_000);
-    world.ask(moved.leader.0, nominate(moved.leader));
-    world.pass(4);
     assert_eq!(world.partition(1, 0).leader, leader);
+}
+
+#[test]
+fn lost_quorum_delays_the_return_of_a_leader_only_if_its_links_were_up_before() {
+    for (link_ticks, is_delayed) in [(20, false), (2 * CALM_TICKS, true)] {
+        let mut world = World::running(3);
+        world.create("t", 1, 3);
+        world.pass(link_ticks as u32);
+        let topic = world.image(1).topic("t").unwrap().id;
+        let leader = world.partition(1, 0).leader;
+        let partitions = vec![(topic, 0, 1, ResignReason::QuorumLost)];
+        world.ask(leader.0, Ask::Resign(Resign { broker: leader, partitions }));
+        world.pass(CALM_TICKS as u32);
+        let broker = world.partition(1, 0).leader;
+        assert_ne!(broker, leader);
+        for has_returned in [!is_delayed, true] {
+            let partitions = vec![LedPartition { topic, partition: 0, round: 2 }];
+            world.ask(broker.0, Ask::ReturnLeadership(ReturnLeadership { broker, partitions }));
+            world.pass(6_000);
+            assert_eq!(world.partition(1, 0).leader == leader, has_returned, "{link_ticks}");
+        }
+    }
 }
 
 #[test]
