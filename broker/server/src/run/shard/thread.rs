@@ -122,6 +122,8 @@ async fn serve_connections(
     tokio::task::spawn_local(slices.clone().renew());
     let mut arrived = Vec::new();
     while accepted.recv_many(&mut arrived, ACCEPTED_TURN).await > 0 {
+        // Connections must not start faster than the slices can serve them.
+        slices.wait_for_time().await;
         for accepted in arrived.drain(..) {
             let mut connection = Box::pin(clients::serve(accepted, timer.broker.clone()));
             let serve = poll_fn(move |cx| {

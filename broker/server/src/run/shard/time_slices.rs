@@ -62,6 +62,11 @@ impl TimeSlices {
         .await
     }
 
+    /// Waits behind the paused connections, until a slice has time left.
+    pub(super) async fn wait_for_time(self: &Rc<Self>) {
+        self.clone().run(async {}).await;
+    }
+
     fn is_used_up(&self) -> bool {
         self.used.get() >= self.length
     }
