@@ -3,18 +3,21 @@
 //! The work runs in steps. A step's size and duration show the speed of the device, and with it the
 //! share of the time that the clients' bytes need. A pause after the step leaves them that share.
 //! A step takes longer on a busy device, so the work yields more as acknowledgements slow down.
+//! It counts for at most [`TARGET_MS`], so that one slow step does not stop the work for long.
+
+use super::state::PERIOD;
+use super::window::TARGET_MS;
 
 /// Background work gets a fifth of the time however much clients write.
 const MAX_CLIENT_SHARE: f64 = 0.8;
 
-/// A step counts for at most this long, and no acknowledgement waits longer for the next one.
-pub const MAX_STEP_MS: u64 = 250;
+const PERIOD_MS: u64 = PERIOD.as_millis() as u64;
 
 #[derive(Debug, Default)]
 pub(super) struct Background {
-    /// The last second in which clients wrote.
-    second: u64,
-    /// Their bytes in that second, and in the one before.
+    /// The last period in which clients wrote.
+    period: u64,
+    /// Their bytes in that period, and in the one before.
     size: u64,
     size_before: u64,
     /// When the pauses so far end.
@@ -23,18 +26,18 @@ pub(super) struct Background {
 
 impl Background {
     pub(super) fn note_client_writes(&mut self, size: u64, now_ms: u64) {
-        let second = now_ms / 1000;
-        if second > self.second {
-            self.size_before = if second == self.second + 1 { self.size } else { 0 };
+        let period = now_ms / PERIOD_MS;
+        if period > self.period {
+            self.size_before = if period == self.period + 1 { self.size } else { 0 };
             self.size = 0;
-            self.second = second;
+            self.period = period;
         }
         self.size += size;
     }
 
-    /// The clients' bytes in this second or in the last one, whichever is more.
+    /// The clients' bytes in this period or in the last one, whichever is more.
     pub(super) fn client_rate(&self, now_ms: u64) -> u64 {
-        match (now_ms / 1000).saturating_sub(self.second) {
+        match (now_ms / PERIOD_MS).saturating_sub(self.period) {
             0 => self.size.max(self.size_before),
             1 => self.size,
             _ => 0,
@@ -42,8 +45,8 @@ impl Background {
     }
 
     pub(super) fn pause_ms(&self, size: u64, began_ms: u64, now_ms: u64) -> u64 {
-        let took_ms = now_ms.saturating_sub(began_ms).clamp(1, MAX_STEP_MS) as f64;
-        let speed = (size as f64 * 1000.0 / took_ms).max(1.0);
+        let took_ms = now_ms.saturating_sub(began_ms).clamp(1, TARGET_MS) as f64;
+        let speed = ((size * PERIOD_MS) as f64 / took_ms).max(1.0);
         // Small batches are written twice.
         let demand = 2.0 * self.client_rate(now_ms) as f64;
         let client_share = (demand / speed).min(MAX_CLIENT_SHARE);
@@ -56,7 +59,7 @@ impl Background {
         if pause_ms == 0 {
             return now_ms;
         }
-        let took_ms = now_ms.saturating_sub(began_ms).min(MAX_STEP_MS);
+        let took_ms = now_ms.saturating_sub(began_ms).min(TARGET_MS);
         self.free_ms = (self.free_ms + took_ms).max(now_ms) + pause_ms;
         self.free_ms
     }

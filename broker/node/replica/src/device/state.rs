@@ -18,7 +18,8 @@ use crate::write_policy::Bottleneck;
 /// slower ones overlap.
 pub const SLOW_SYNC: Duration = Duration::from_micros(500);
 
-const PERIOD: Duration = Duration::from_secs(1);
+/// Rates are measured over this time.
+pub(super) const PERIOD: Duration = Duration::from_secs(1);
 
 /// After this many periods the bandwidth is measured again, or a failed trial is repeated.
 const PERIOD_COUNT: u32 = 64;
@@ -142,7 +143,7 @@ impl Device {
 
     /// Whether syncs of this duration spend most of it in a queue.
     fn is_queued(&self, took: Duration) -> bool {
-        took > 3 * self.latency.unwrap_or_default().max(2 * SLOW_SYNC)
+        took > 3 * self.latency.unwrap_or(SLOW_SYNC)
     }
 
     fn end_period(&mut self, period: Period, length: Duration, written_size: u64) {
