@@ -37,7 +37,13 @@ struct SmallCluster {
 
 async fn start(nodes: &[u32]) -> SmallCluster {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let mut cluster = TestCluster::prepare(directory.path(), nodes.len() as u32, &[]).await;
+    let store = format!("--set=object_store.url=file://{}/store", directory.path().display());
+    let args = [
+        &store,
+        "--set=object_store.upload_interval=1s",
+        "--set=storage.retention_check_interval=1s",
+    ];
+    let mut cluster = TestCluster::prepare(directory.path(), nodes.len() as u32, &args).await;
     let mount = |node| SmallDisk::mount_sized(cluster.data_dir(node), 64 * MIB);
     let disks = cluster.nodes().map(mount).collect();
     cluster.start_all(WAIT_TIMEOUT).expect("a cluster");
@@ -77,4 +83,16 @@ async fn full_follower_keeps_its_reserve_and_frees_space_after_a_trim() {
     assert!(free_size(cluster, 3) > 4 * MIB);
     cluster.run("topic trim t --offset end");
     until("free space", || free_size(cluster, 3) > 24 * MIB).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "root: mounts small file systems"]
+async fn tiering_frees_space_on_full_disks_and_keeps_the_records() {
+    let SmallCluster { cluster, .. } = &start(&[1, 2, 3]).await;
+    until("full disks", || produce(cluster).contains(&KafkaStorageError.code())).await;
+    cluster.run("topic alter t --set remote.storage.enable=true --set local.retention.ms=1");
+    until("free space", || cluster.nodes().all(|node| free_size(cluster, node) > 32 * MIB)).await;
+    until("an append", || produce(cluster).contains(&0)).await;
+    let printed = cluster.run("consume t --group new --count 100 --format <%o>");
+    assert!((0..100).all(|offset| printed.contains(&format!("<{offset}>"))), "{printed}");
 }
