@@ -114,9 +114,10 @@ async fn load_slowly(log: &LogView, device: &DeviceBudget, from: u64, size: usiz
     let _ = tokio::task::spawn_blocking(move || cold.load_in_background(from, size)).await;
     let pause = Duration::from_millis(device.pause_ms(size as u64, began_ms, clock::now().mono_ms));
     if pause.is_zero() {
-        // Keep the device working while the response is on its way.
+        // Keep the device working while the response is on its way. A prefetch would not,
+        // because Linux limits it to one request.
         let cold = log.clone();
-        tokio::task::spawn_blocking(move || cold.prefetch(from, 2 * size));
+        tokio::task::spawn_blocking(move || cold.load(from, 3 * size));
         return;
     }
     let growth = size / 8 / (1 + used / size.max(1));
