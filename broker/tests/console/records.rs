@@ -38,7 +38,7 @@ fn numbers(reply: &Reply) -> Vec<usize> {
 fn records_are_produced_read_searched_and_tailed_over_http() {
     let broker = Broker::start_with(&ARGS);
     let http = Http::new(broker.http());
-    synod(&broker, &["topic", "create", "orders", "--partitions", "3"]);
+    synod(&broker, &["topic", "create", "orders", "--partitions=3", "--config=retention.ms=-1"]);
     let line = |number: usize| {
         json!({
             "partition": number % 3,

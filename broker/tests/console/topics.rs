@@ -115,7 +115,10 @@ fn topics_are_created_changed_and_deleted(browser: &Browser, broker: &Broker) {
 }
 
 fn pages_list_each_record_once(browser: &Browser, broker: &Broker) {
-    synod(broker, &["topic", "create", "ordered", "shuffled", "--partitions", "5"]);
+    synod(
+        broker,
+        &["topic", "create", "ordered", "shuffled", "--partitions=5", "--config=retention.ms=-1"],
+    );
     // Partition 0 has most records, and partition 4 has none.
     let partition = |number: usize| if number.is_multiple_of(4) { number / 4 % 4 } else { 0 };
     let mut ends = [0; 4];
