@@ -43,6 +43,7 @@ use crate::health::watchdog::Watchdog;
 use crate::limits::MIN_WINDOW_SIZE;
 use crate::memory::admission::Admission;
 use crate::memory::request_budget::Budget;
+use crate::metadata_cache::MetadataCache;
 use crate::metrics::Metrics;
 use crate::net::UnauthenticatedConnections;
 use crate::open_connections::OpenConnections;
@@ -72,6 +73,7 @@ pub(crate) struct Broker {
     group_counters: Arc<GroupCounters>,
     group_overviews: Arc<Overviews>,
     isr_reports: IsrReports,
+    metadata_cache: MetadataCache,
     absences: Absences,
     /// Held while an internal topic is being created.
     internal_topics: tokio::sync::Mutex<()>,
@@ -155,6 +157,7 @@ impl Broker {
             group_counters: Arc::default(),
             group_overviews: Arc::default(),
             isr_reports: IsrReports::default(),
+            metadata_cache: MetadataCache::default(),
             absences: Absences::default(),
             internal_topics: tokio::sync::Mutex::default(),
             connections: AtomicU64::new(0),
@@ -225,6 +228,10 @@ impl Broker {
 
     pub(crate) fn group_overviews(&self) -> &Arc<Overviews> {
         &self.group_overviews
+    }
+
+    pub(crate) fn metadata_cache(&self) -> &MetadataCache {
+        &self.metadata_cache
     }
 
     /// Which replicas are in sync.

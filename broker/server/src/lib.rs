@@ -21,6 +21,7 @@ mod kv;
 mod kv_leader;
 mod limits;
 mod memory;
+mod metadata_cache;
 pub mod metrics;
 mod net;
 mod node_identity;

@@ -111,3 +111,19 @@ async fn leader_whose_large_packets_are_dropped_is_replaced() {
     cluster.repair(2);
     cluster.wait_whole(admin.cluster(), "t").await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn large_metadata_response_repeats_in_each_version_until_a_topic_changes() {
+    let cluster = TestCluster::start(1).await;
+    cluster.create(&[("t", 1001)], 1).await;
+    let mut client = connect(&cluster, 1);
+    let request = MetadataRequest::default().with_topics(None);
+    for version in [1, 9, 12] {
+        let first = client.call(version, &request);
+        assert_eq!(first.topics[0].partitions.len(), 1001);
+        assert_eq!(client.call(version, &request), first);
+    }
+    cluster.run("topic add-partitions t --to 1002");
+    assert_eq!(client.call(12, &request).topics[0].partitions.len(), 1002);
+}

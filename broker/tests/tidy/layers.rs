@@ -122,7 +122,7 @@ const MODULES: &[(&str, &[&str])] = &[
             "clock output",
             "limits metrics node_identity random timeline",
             "fetch_sessions health memory share_sessions",
-            "handles net",
+            "handles metadata_cache net",
             "security",
             "http open_connections peers",
             "fuzz redirects",

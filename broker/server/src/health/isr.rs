@@ -54,6 +54,13 @@ pub(crate) struct Followed {
     pub(crate) caught_up: Option<Duration>,
 }
 
+/// Reports are equal if they vouch for the same replicas, whenever they arrived.
+impl PartialEq for Told {
+    fn eq(&self, other: &Told) -> bool {
+        self.end == other.end && self.lagging == other.lagging && self.crowded == other.crowded
+    }
+}
+
 impl Told {
     fn is_current(&self, image: &MetadataImage, now: Instant) -> bool {
         now.saturating_duration_since(self.at) < max_age(image)
@@ -166,12 +173,12 @@ impl IsrReports {
             let report = reports.get(&known.id).filter(|report| report.is_current(image, now));
             (known.id, LiveBroker { since: known.since, report: report.cloned() })
         });
-        IsrSnapshot { image, live: live.collect() }
+        IsrSnapshot { image, live: LiveReports(live.collect()) }
     }
 }
 
 /// A broker that is registered and not lost.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 struct LiveBroker<R> {
     /// The metadata offset from which it is live.
     since: u64,
@@ -179,19 +186,27 @@ struct LiveBroker<R> {
     report: Option<R>,
 }
 
-/// The live brokers and their reports at one moment.
+/// The live brokers and their reports, sorted by id.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct LiveReports(Vec<(BrokerId, LiveBroker<Arc<Told>>)>);
+
+/// The ISR of all partitions at one moment.
 #[derive(Debug)]
 pub(crate) struct IsrSnapshot<'a> {
     image: &'a MetadataImage,
-    /// Sorted by id.
-    live: Vec<(BrokerId, LiveBroker<Arc<Told>>)>,
+    live: LiveReports,
 }
 
 impl IsrSnapshot<'_> {
+    /// With the image, these determine every ISR.
+    pub(crate) fn reports(&self) -> &LiveReports {
+        &self.live
+    }
+
     #[inline]
     fn live(&self, id: BrokerId) -> Option<LiveBroker<&Told>> {
-        let index = self.live.binary_search_by_key(&id, |(id, _)| *id).ok()?;
-        let (_, broker) = &self.live[index];
+        let index = self.live.0.binary_search_by_key(&id, |(id, _)| *id).ok()?;
+        let (_, broker) = &self.live.0[index];
         Some(LiveBroker { since: broker.since, report: broker.report.as_deref() })
     }
 
@@ -366,6 +381,20 @@ mod tests {
         let report = IsrReport { end: world.image.end(), lagging: Vec::new(), crowded };
         world.isr_reports.note(BrokerId(1), report);
         assert_eq!(world.in_sync(), [1, 3], "too many of its replicas lag to name this one");
+    }
+
+    #[test]
+    fn live_reports_change_with_the_isr_and_not_with_a_repeated_report() {
+        let world = World::new();
+        let reports = || world.isr_reports.snapshot(&world.image).reports().clone();
+        let without_any = reports();
+        world.tell(1, &[]);
+        let in_sync = reports();
+        assert_ne!(in_sync, without_any);
+        world.tell(1, &[]);
+        assert_eq!(reports(), in_sync);
+        world.tell(1, &[2]);
+        assert_ne!(reports(), in_sync);
     }
 
     #[test]

@@ -6,6 +6,7 @@
 //! name a leader which has just failed also waits: see `succession`.
 
 mod encoding;
+mod topic_list;
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -24,9 +25,10 @@ use synod_wire::messages::metadata::{
     MetadataResponsePartition, MetadataResponseTopic,
 };
 use synod_wire::security::ResourceType::Topic;
-use synod_wire::{ApiKey, EncodeError, ErrorCode, RequestHeader, Str, Uuid};
+use synod_wire::{ApiKey, ErrorCode, RequestHeader, Str, Uuid};
 
-use self::encoding::{EncodedMetadata, EncodedTopics};
+use self::encoding::EncodedMetadata;
+use self::topic_list::{Entry, TopicList};
 use super::internal_topics::is_listed;
 use super::mutations;
 use super::mutations::sift;
@@ -87,57 +89,11 @@ pub(crate) async fn handle(
     }
     let context = context.clone();
     let with_operations = request.include_topic_authorized_operations;
-    let topics = listing::build(wanted.count(&image), move || {
-        let mut list = TopicList {
-            context: &context,
-            describer: PartitionDescriber::new(&context, &image),
-            with_operations,
-            encoded: EncodedTopics::new(version),
-        };
-        wanted.list(&image, &failed, &mut list)?;
-        Ok(list.encoded)
+    let list = listing::build(wanted.topic_count(&image), move || {
+        let entries = wanted.into_entries(&context, &image, &failed);
+        TopicList { context, image, version, with_operations, entries }
     });
-    EncodedMetadata { cluster: response, topics: topics.await }
-}
-
-/// The topics of a response that is being built.
-struct TopicList<'a> {
-    context: &'a Context,
-    describer: PartitionDescriber<'a>,
-    with_operations: bool,
-    encoded: EncodedTopics,
-}
-
-impl TopicList<'_> {
-    fn push(&mut self, topic: &TopicImage) -> Result<(), EncodeError> {
-        let mut entry = MetadataResponseTopic {
-            name: Some(Str::from(&*topic.name)),
-            topic_id: Uuid(topic.id.bytes()),
-            is_internal: is_internal(&topic.name),
-            ..MetadataResponseTopic::default()
-        };
-        self.add_operations(&mut entry);
-        self.encoded.push(&entry, topic.partitions.len(), |index, out| {
-            let key = topic.id.partition(index as u32);
-            self.describer.describe_into(key, &topic.partitions[index], out);
-        })
-    }
-
-    fn push_error(&mut self, mut entry: MetadataResponseTopic) -> Result<(), EncodeError> {
-        let rejections = [ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorCode::INVALID_REQUEST];
-        if !rejections.contains(&entry.error_code) {
-            self.add_operations(&mut entry);
-        }
-        self.encoded.push(&entry, 0, |_, _| {})
-    }
-
-    fn add_operations(&self, entry: &mut MetadataResponseTopic) {
-        if self.with_operations
-            && let Some(name) = &entry.name
-        {
-            entry.topic_authorized_operations = operations::of_topic(self.context, name);
-        }
-    }
+    EncodedMetadata { cluster: response, topics: list.await.into_encoded().await }
 }
 
 /// The topics that could not be created.
@@ -204,10 +160,11 @@ impl Wanted {
             .collect()
     }
 
-    /// How many partitions the response lists; a topic that does not exist counts as one.
-    fn count(&self, image: &MetadataImage) -> usize {
-        let Self::These(asked) = self else { return image.partition_count() };
-        asked.iter().map(|one| one.found.as_ref().map_or(1, |topic| topic.partitions.len())).sum()
+    fn topic_count(&self, image: &MetadataImage) -> usize {
+        match self {
+            Self::All => image.topic_count(),
+            Self::These(requested) => requested.len(),
+        }
     }
 
     /// Whether the answer would name the broker as a leader.
@@ -219,26 +176,20 @@ impl Wanted {
         }
     }
 
-    fn list(
-        &self,
-        image: &MetadataImage,
-        failed: &Failed,
-        list: &mut TopicList<'_>,
-    ) -> Result<(), EncodeError> {
-        let context = list.context;
+    /// Authorizes each topic.
+    fn into_entries(self, context: &Context, image: &MetadataImage, failed: &Failed) -> Vec<Entry> {
         let Self::These(requested) = self else {
             let visible = image.topics().filter(|topic| context.may(Topic, &topic.name));
-            let mut listed = visible.filter(|topic| is_listed(context, &topic.name));
-            return listed.try_for_each(|topic| list.push(topic));
+            let listed = visible.filter(|topic| is_listed(context, &topic.name));
+            return listed.cloned().map(Entry::Found).collect();
         };
-        for Requested { asked, found } in requested {
-            match (asked.denial(context, found.as_deref()), found) {
-                (Some(denial), _) => list.push_error(denial)?,
-                (None, Some(topic)) => list.push(topic)?,
-                (None, None) => list.push_error(asked.not_found(failed))?,
-            }
-        }
-        Ok(())
+        let entry =
+            |Requested { asked, found }| match (asked.denial(context, found.as_deref()), found) {
+                (Some(denial), _) => Entry::Failed(denial),
+                (None, Some(topic)) => Entry::Found(topic),
+                (None, None) => Entry::Failed(asked.not_found(failed)),
+            };
+        requested.into_iter().map(entry).collect()
     }
 }
 

@@ -8,10 +8,10 @@ use synod_wire::messages::metadata::{
 use synod_wire::{ApiKey, EncodeError, ErrorCode, Frame, Message, ResponseHeader, Writer};
 
 use crate::api::response_body::ResponseBody;
+use crate::metadata_cache::EncodedTopics;
 
-/// The elements of a response's `topics`.
 #[derive(Debug)]
-pub(super) struct EncodedTopics {
+pub(super) struct TopicEncoder {
     version: Version,
     writer: Writer,
     count: usize,
@@ -21,10 +21,10 @@ pub(super) struct EncodedTopics {
     partition: MetadataResponsePartition,
 }
 
-impl EncodedTopics {
-    pub(super) fn new(version: i16) -> EncodedTopics {
-        EncodedTopics {
-            version: Version { number: version, flexible: MetadataResponse::is_flexible(version) },
+impl TopicEncoder {
+    pub(super) fn new(version: i16) -> TopicEncoder {
+        TopicEncoder {
+            version: wire_version(version),
             writer: Writer::new(),
             count: 0,
             errors: Vec::new(),
@@ -68,6 +68,14 @@ impl EncodedTopics {
         write_no_tags(writer, version);
         Ok(())
     }
+
+    pub(super) fn finish(self) -> EncodedTopics {
+        EncodedTopics {
+            segments: self.writer.into_segments(),
+            count: self.count,
+            errors: self.errors,
+        }
+    }
 }
 
 /// A Metadata response whose topics are already encoded.
@@ -91,7 +99,7 @@ impl ResponseBody<MetadataResponse> for EncodedMetadata {
     fn into_frame(self, correlation_id: i32, number: i16) -> Result<Frame, EncodeError> {
         let cluster = self.cluster;
         let topics = self.topics?;
-        let version = topics.version;
+        let version = wire_version(number);
         Frame::encode(|writer| {
             ResponseHeader { correlation_id }.encode(writer, ApiKey::METADATA, number);
             if number >= 3 {
@@ -105,7 +113,7 @@ impl ResponseBody<MetadataResponse> for EncodedMetadata {
                 cluster.controller_id.write(writer, version)?;
             }
             write_count(writer, topics.count, version);
-            for segment in topics.writer.into_segments() {
+            for segment in topics.segments {
                 writer.put_shared(&segment);
             }
             if (8..=10).contains(&number) {
@@ -118,6 +126,10 @@ impl ResponseBody<MetadataResponse> for EncodedMetadata {
             Ok(())
         })
     }
+}
+
+fn wire_version(number: i16) -> Version {
+    Version { number, flexible: MetadataResponse::is_flexible(number) }
 }
 
 /// Writes the length of an array. The limits on partitions keep it far below `i32::MAX`.
@@ -182,7 +194,7 @@ mod tests {
             error_code: ErrorCode::NONE,
         };
         for version in MetadataResponse::VERSIONS {
-            let mut topics = EncodedTopics::new(version);
+            let mut topics = TopicEncoder::new(version);
             for topic in &whole.topics {
                 let partitions = &topic.partitions;
                 topics
@@ -190,7 +202,7 @@ mod tests {
                     .unwrap();
             }
             let cluster = MetadataResponse { topics: Vec::new(), ..whole.clone() };
-            let encoded = EncodedMetadata { cluster, topics: Ok(topics) };
+            let encoded = EncodedMetadata { cluster, topics: Ok(topics.finish()) };
             assert_eq!(sent(encoded, version), sent(whole.clone(), version), "version {version}");
         }
     }
