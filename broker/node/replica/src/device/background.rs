@@ -3,13 +3,16 @@
 //! The work runs in steps. A step's size and duration show the speed of the device, and with it the
 //! share of the time that the clients' bytes need. A pause after the step leaves them that share.
 //! A step takes longer on a busy device, so the work yields more as acknowledgements slow down.
-//! It counts for at most [`TARGET_MS`], so that one slow step does not stop the work for long.
 
 use super::state::PERIOD;
 use super::window::TARGET_MS;
 
 /// Background work gets a fifth of the time however much clients write.
 const MAX_CLIENT_SHARE: f64 = 0.8;
+
+/// A step counts for at most this long, and no acknowledgement waits longer for the next one. Under
+/// load, every acknowledgement takes the target time.
+pub const MAX_STEP_MS: u64 = 2 * TARGET_MS;
 
 const PERIOD_MS: u64 = PERIOD.as_millis() as u64;
 
@@ -45,10 +48,11 @@ impl Background {
     }
 
     pub(super) fn pause_ms(&self, size: u64, began_ms: u64, now_ms: u64) -> u64 {
-        let took_ms = now_ms.saturating_sub(began_ms).clamp(1, TARGET_MS) as f64;
+        let took_ms = now_ms.saturating_sub(began_ms).clamp(1, MAX_STEP_MS) as f64;
         let speed = ((size * PERIOD_MS) as f64 / took_ms).max(1.0);
-        // Small batches are written twice.
-        let demand = 2.0 * self.client_rate(now_ms) as f64;
+        // Small batches are written twice. Clients get twice that time: their rate shows only what
+        // they have achieved, and could not rise again on a device without idle time.
+        let demand = 4.0 * self.client_rate(now_ms) as f64;
         let client_share = (demand / speed).min(MAX_CLIENT_SHARE);
         (took_ms * client_share / (1.0 - client_share)).round() as u64
     }
@@ -59,7 +63,7 @@ impl Background {
         if pause_ms == 0 {
             return now_ms;
         }
-        let took_ms = now_ms.saturating_sub(began_ms).min(TARGET_MS);
+        let took_ms = now_ms.saturating_sub(began_ms).min(MAX_STEP_MS);
         self.free_ms = (self.free_ms + took_ms).max(now_ms) + pause_ms;
         self.free_ms
     }
@@ -92,8 +96,7 @@ mod tests {
 
     #[test]
     fn work_takes_what_clients_leave_and_at_least_a_fifth() {
-        for (client_speed, percent) in
-            [(0, 100), (20, 100), (10_000, 80), (25_000, 50), (SPEED, 20)]
+        for (client_speed, percent) in [(0, 100), (20, 100), (5_000, 80), (12_500, 50), (SPEED, 20)]
         {
             assert_eq!(step_counts(client_speed, [100]), [percent], "{client_speed} kB/s");
         }

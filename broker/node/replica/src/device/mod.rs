@@ -17,6 +17,7 @@ mod window;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use background::Background;
+pub use background::MAX_STEP_MS;
 pub use stall::stall_time;
 use state::Device;
 pub use state::{SLOW_SYNC, SyncKind, SyncSample};

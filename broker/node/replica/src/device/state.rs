@@ -149,12 +149,17 @@ impl Device {
     fn end_period(&mut self, period: Period, length: Duration, written_size: u64) {
         // The bandwidth that the same batches would have needed with the WAL.
         let demand = ((written_size + period.bypassed_size) as f64 / length.as_secs_f64()) as u64;
-        let is_saturated = period.sync_time > length * 3 / 4
-            && self.is_queued(period.small_time / period.small_count.max(1));
+        let is_busy = period.sync_time > length * 3 / 4;
+        let is_saturated = is_busy && self.is_queued(period.small_time / period.small_count.max(1));
         self.phase = match self.phase {
             _ if !self.is_remote() => Phase::default(),
             Phase::UsingWal { periods_until_trial: 0 } if is_saturated => {
                 Phase::TryingBypass { bandwidth: demand }
+            }
+            // A failed trial says nothing about the next load.
+            Phase::UsingWal { .. } if !is_busy => {
+                self.backoff = 0;
+                Phase::default()
             }
             Phase::UsingWal { periods_until_trial } => {
                 Phase::UsingWal { periods_until_trial: periods_until_trial.saturating_sub(1) }
@@ -257,6 +262,17 @@ mod tests {
     #[test]
     fn local_disk_keeps_the_wal_while_another_process_slows_it_down() {
         assert_eq!(seconds_without_wal(200, 50, 100_000_000), 0);
+    }
+
+    #[test]
+    fn idle_time_ends_the_wait_after_a_failed_trial() {
+        for (idle_ms, is_tried) in [(0, false), (2_000, true)] {
+            let mut run = Run::new(1_000);
+            run.device.phase = Phase::UsingWal { periods_until_trial: PERIOD_COUNT };
+            run.last.now_ms += idle_ms;
+            (0..2).for_each(|_| run.sync(SyncKind::Wal, 100, 1_000));
+            assert_eq!(run.bypasses(), is_tried);
+        }
     }
 
     #[test]

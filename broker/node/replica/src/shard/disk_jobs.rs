@@ -7,7 +7,7 @@ use synod_log::jobs::BackgroundJob;
 use synod_log::key::PartitionKey;
 
 use super::{Shard, Sync, Work};
-use crate::device::TARGET_MS;
+use crate::device::MAX_STEP_MS;
 use crate::metadata_quorum::METADATA_KEY;
 use crate::partition::{ChangeDone, Partition, PartitionError, ReadJob};
 
@@ -100,7 +100,7 @@ impl CatchUp {
     fn is_urgent(&self, partition: &Partition, now_ms: u64) -> bool {
         let view = partition.view();
         let delays_clients =
-            now_ms >= self.since_ms + TARGET_MS && view.high_watermark() < self.end;
+            now_ms >= self.since_ms + MAX_STEP_MS && view.high_watermark() < self.end;
         let has_grown = view.log_end() > self.previous_end;
         let growth = if has_grown { view.log().size_from(self.previous_end) } else { 0 };
         partition.awaits_read()
