@@ -60,8 +60,9 @@ const OF_ONE_BROKER: [(&[&str], &str); 7] = [
 
 #[test]
 fn three_brokers_answer_as_one() {
-    let (mut brokers, _directory) = start_three(&[], START_TIMEOUT);
     for asked in 1..=3 {
+        // A broker that has just resumed may be lost without knowing it, and would lead nothing.
+        let (mut brokers, _directory) = start_three(&[], START_TIMEOUT);
         let ids = order(&brokers, asked);
         Recorded::of("differential").check(&ask(&mut brokers, ids, cases::run_of_leaders));
     }
