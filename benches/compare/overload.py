@@ -124,7 +124,16 @@ class Trials:
         figures["quiet_failures"] = quiet.failure_count
         figures["leader_changes"] = self.total(topic, "leader_epoch") - epochs
         figures["duplicates"] = self.total(topic, "end_offset") - stored - figures["records"]
+        if figures["leader_changes"]:
+            self.print_leader_events()
         self.admin(f"topic delete {topic}")
+
+    def print_leader_events(self) -> None:
+        """The logs distinguish a failover from a move that balances the traffic."""
+        for log in sorted(self.zones.cluster.directory.glob("*.log")):
+            for line in log.read_text(errors="replace").splitlines():
+                if "leader" in line:
+                    print(f"{log.name}: {line}", file=sys.stderr)
 
     def librdkafka(self, topic: str) -> Figures:
         self.admin(f"topic create {topic} --partitions {self.options.partitions} -r 3")
