@@ -26,3 +26,9 @@ mod second_release {
 mod third_release {
     include!("fb3dffb.rs.in");
 }
+
+/// Only what the fourth release added.
+#[allow(warnings, clippy::all, clippy::unwrap_used)]
+mod fourth_release {
+    include!("5e79b63.rs.in");
+}

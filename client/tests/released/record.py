@@ -27,8 +27,11 @@ FOREIGN = {
     "rustls_pki_types": "rustls::pki_types",
     "futures_core": "futures_util",
     "toml": "toml::de",
+    "BoxFuture": "futures_util::future::BoxFuture",
+    "CertifiedKey": "rustls::sign::CertifiedKey",
     "CryptoProvider": "rustls::crypto::CryptoProvider",
     "Instant": "tokio::time::Instant",
+    "LocalBoxFuture": "futures_util::future::LocalBoxFuture",
     "Value": "serde_json::Value",
 }
 # Traits that programs cannot name, or do not depend on.
@@ -361,7 +364,9 @@ def main():
         texts.append((page.stem.replace("-", "_"), page.read_text(), False))
     counts = defaultdict(int)
     for name, text, is_rust_by_default in texts:
-        for attribute, code in examples(text, is_rust_by_default):
+        # Programs reach this package through the client.
+        public_text = text.replace("synod_security::", "synod_client::security::")
+        for attribute, code in examples(public_text, is_rust_by_default):
             if code not in known:
                 counts[name] += 1
                 print(f"\n{attribute}fn example_{name}_{counts[name]}() {{\n{code}}}")
