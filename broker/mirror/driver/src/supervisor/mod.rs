@@ -69,6 +69,11 @@ impl Notes {
     fn warn(&mut self, subject: impl Display, reason: impl Display) {
         self.warnings.push(format!("{subject}: {reason}"));
     }
+
+    fn copy_to(&self, findings: &mut Findings) {
+        findings.problems = shortened(self.problems.clone());
+        findings.warnings = shortened(self.warnings.clone());
+    }
 }
 
 fn shortened(mut lines: Vec<String>) -> Vec<String> {
@@ -137,16 +142,15 @@ impl Supervisor {
                     pause = (began.elapsed() * PAUSE_FACTOR).clamp(LEAST_PAUSE, LONGEST_PAUSE);
                 }
             }
-            let (problems, warnings) = (shortened(notes.problems), shortened(notes.warnings));
-            if let Some(problem) = problems.first().filter(|_| findings.problems.is_empty()) {
+            if let Some(problem) = notes.problems.first().filter(|_| findings.problems.is_empty()) {
                 tracing::warn!(
                     mirror = mirror.name,
                     problem,
                     "the mirror does not copy everything"
                 );
             }
-            findings =
-                Findings { image_end: self.host.image().end(), problems, warnings, ..findings };
+            notes.copy_to(&mut findings);
+            findings.image_end = self.host.image().end();
             self.host.hub().status().findings.insert(self.id, findings.clone());
             drop(timeout(pause, self.promotion_due(image.end())).await);
         }
@@ -195,11 +199,15 @@ impl Supervisor {
             security::copy(scan, notes).await?;
         }
         let is_whole = mirror.state == MirrorState::Draining;
-        if is_final && notes.problems.is_empty() && (!is_whole || conflicts.problems.is_empty()) {
-            promotion::complete(scan, &mut self.locator, notes).await;
-        }
+        let can_complete =
+            is_final && notes.problems.is_empty() && (!is_whole || conflicts.problems.is_empty());
         notes.problems.extend(conflicts.problems);
         notes.warnings.extend(conflicts.warnings);
+        if can_complete {
+            // `mirror promote` prints the findings as soon as it sees the new state.
+            notes.copy_to(host.hub().status().findings.entry(self.id).or_default());
+            promotion::complete(scan, &mut self.locator, notes).await;
+        }
         Ok(())
     }
 }

@@ -32,12 +32,13 @@ pub(crate) async fn handle(
 }
 
 async fn status(context: &Context) -> Result<Bytes, Refusal> {
-    let (broker, (reply, status)) = (context.broker().clone(), answer());
+    let (broker, (reply, status)) = (context.broker(), answer());
+    // It is read first, so that a promotion is never shown with the findings of an earlier scan.
+    let image = broker.image();
     broker.mirrors().gather(broker.calls(), reply);
     let status = status.await.unwrap_or_default();
     let context = context.clone();
     let describe = move || {
-        let image = broker.image();
         let all = image.mirrors().iter().map(|it| synod_mirror::describe(&image, it, &status));
         let mut all: Vec<_> = all.collect();
         // Alter on the cluster includes changing the mirrors and the ACLs.
