@@ -177,15 +177,8 @@ impl Leader {
             if at >= end || (at > from && (!self.leads() || archive.now().mono_ms > deadline_ms)) {
                 return Ok(None);
             }
-            let (permit, log) = (archive.transfer().await?, self.view.log().clone());
-            let (extent, parts) =
-                match is_tiered && at < log.start() && self.view.start() <= at && self.leads() {
-                    true => self.hole(at, log.start()),
-                    false => {
-                        self.load_cold(at).await?;
-                        archive.blocking(move || read(&log, at, limits.object_size, end)).await??
-                    }
-                };
+            let permit = archive.transfer().await?;
+            let (extent, parts) = self.next_object(at, end, is_tiered).await?;
             let next = extent.end;
             Ok(Some(((extent, parts, permit), next)))
         });
@@ -204,6 +197,32 @@ impl Leader {
         }
     }
 
+    /// The data object that continues the partition's objects at `start`.
+    async fn next_object(
+        &self,
+        start: u64,
+        end: u64,
+        is_tiered: bool,
+    ) -> Result<(Extent, Vec<Bytes>)> {
+        let log = self.view.log().clone();
+        let local_start = log.start();
+        let mut from = start;
+        if is_tiered && start < local_start && self.view.start() <= start && self.leads() {
+            // The log may start inside a batch, and batches must not overlap.
+            let log = log.clone();
+            let first_batch = move || log.read(local_start, 0, true, log.end());
+            let first = self.archive.blocking(first_batch).await?.map_err(unavailable)?;
+            if start < first.first_offset {
+                return Ok(self.hole(start, first.first_offset));
+            }
+            from = local_start;
+        }
+        self.load_cold(from).await?;
+        let size = self.archive.limits.object_size;
+        let (extent, parts) = self.archive.blocking(move || read(&log, from, size, end)).await??;
+        Ok((Extent { start, ..extent }, parts))
+    }
+
     /// While clients write, loads an object's records within the budget for background work. Recent
     /// records are cached, so tiering keeps up with its producers.
     async fn load_cold(&self, from: u64) -> Result {
@@ -219,13 +238,15 @@ impl Leader {
         Ok(())
     }
 
-    /// An empty batch for offsets that neither tier has, so that the older records stay readable.
+    /// An empty batch for offsets that neither tier has. The two causes cannot be told apart, and
+    /// after an unsafe recovery the older records must stay readable.
     fn hole(&self, start: u64, end: u64) -> (Extent, Vec<Bytes>) {
         let (partition, end) = (named(self.view.key()), end.min(start + Batch::GAP_LENGTH));
         tracing::error!(
             %partition, start, end,
-            "these offsets are neither on the disk nor in the manifest, as after an unsafe \
-             recovery of the metadata; consumers will skip them"
+            "these offsets are neither on the disk nor in the manifest, and consumers will skip \
+             them; either a deletion was interrupted just before tiering was enabled, or the \
+             metadata was recovered unsafely"
         );
         let gap = Batch::gap(&(start..end), 0).to_bytes();
         (Extent { start, end, ..Extent::default() }, encode_data(&[], vec![gap]))
