@@ -26,6 +26,10 @@ impl Deletion {
         *allowed = end.max(*allowed);
     }
 
+    pub(crate) fn allowed_end(&self, key: PartitionKey) -> u64 {
+        self.allowed.get(&key).copied().unwrap_or(0)
+    }
+
     /// A replica's log starts at `start`.
     pub(crate) fn check(
         &self,
@@ -33,7 +37,7 @@ impl Deletion {
         key: PartitionKey,
         start: u64,
     ) -> Checked {
-        let allowed = self.allowed.get(&key).copied().unwrap_or(0);
+        let allowed = self.allowed_end(key);
         demand(NAME, start <= allowed, || {
             format!("the log of {key} on {who} starts at {start}; deletable was {allowed}")
         })

@@ -2,7 +2,8 @@
 //!
 //! * No name is written with two contents, and all that a partition or a backup lists exists.
 //! * Objects and reads from them have the decided batches, and the right aborted transactions.
-//! * A tiered log's start moves only forwards, and only on request.
+//! * A tiered log's start moves only forwards, and only on request. It has a gap only where a
+//!   deletion was requested before it was tiered: a minority may have applied that.
 //! * A backup has all that was decided before its command. None of its records was appended after
 //!   one that it lacks was decided. A restore has the same records.
 
@@ -31,7 +32,7 @@ fn violated(cause: impl ToString) -> Violation {
     Violation::new(NAME, cause.to_string())
 }
 
-fn split(bytes: &Bytes) -> impl Iterator<Item = Batch> + use<> {
+pub(crate) fn split(bytes: &Bytes) -> impl Iterator<Item = Batch> + use<> {
     let first = Batch::parse(bytes.clone()).ok();
     std::iter::successors(first, |(_, rest)| Batch::parse(rest.clone()).ok()).map(|it| it.0)
 }
@@ -116,6 +117,11 @@ impl Objects {
                 demand(NAME, part.start == end, || format!("{it:?} follows offset {end}"))?;
                 let data = Data::decode(&it.object.name, self.get(&it.object.name)?.clone());
                 for batch in data.map_err(violated)?.batches(part) {
+                    // Compaction may have joined a gap with the batches before it.
+                    let may_overlap = bytes.is_empty() || batch.header().is_gap();
+                    demand(NAME, batch.base_offset() == end || may_overlap, || {
+                        format!("{:?} follows offset {end}", batch.header())
+                    })?;
                     bytes.extend_from_slice(&batch.to_bytes());
                     end = batch.end_offset();
                 }
@@ -138,6 +144,8 @@ struct Log {
     /// The offsets of a tiered log that are in the store and checked, and their version.
     tiered: Range<u64>,
     version: u64,
+    /// Up to where clients had requested deletions when the log became tiered.
+    untiered_deletion_end: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -175,12 +183,13 @@ impl Archive {
     /// Compares the batches before `end`, apart from their leader epochs.
     fn compare(&self, key: PartitionKey, bytes: &Bytes, end: u64) -> Checked {
         split(bytes).take_while(|it| it.base_offset() < end).try_for_each(|batch| {
-            let known = self.logs.get(&key).and_then(|it| it.batches.get(&batch.base_offset()));
-            let is_same =
-                |it: &Batch| (it.header().crc(), it.body()) == (batch.header().crc(), batch.body());
-            demand(NAME, known.is_none_or(is_same), || {
-                format!("{key} has {known:?}, not {batch:?}")
-            })
+            let Some(log) = self.logs.get(&key) else { return Ok(()) };
+            let Some(known) = log.batches.get(&batch.base_offset()) else { return Ok(()) };
+            let (expected, found) = (known.header(), batch.header());
+            let is_same = (expected.crc(), known.body()) == (found.crc(), batch.body());
+            let is_deleted =
+                found.is_gap() && Some(batch.end_offset()) <= log.untiered_deletion_end;
+            demand(NAME, is_same || is_deleted, || format!("{key} has {expected:?}, not {found:?}"))
         })
     }
 
@@ -280,6 +289,7 @@ impl Invariants {
             .filter_map(|(key, it)| Some((key, it.archived.as_ref().filter(|it| it.is_tiered)?)))
         {
             let log = self.archive.logs.entry(key).or_default();
+            log.untiered_deletion_end.get_or_insert(self.deletion.allowed_end(key));
             let before = std::mem::replace(&mut log.tiered, it.start..it.tiered_end());
             let is_next = std::mem::replace(&mut log.version, it.version) <= it.version
                 && before.start <= it.start

@@ -3,6 +3,8 @@
 
 mod restore;
 pub(crate) mod store;
+#[cfg(test)]
+mod tests;
 
 use std::ops::Range;
 use std::task::Poll;
@@ -76,7 +78,18 @@ impl World {
         let plain = ["lasting", DATA_TOPIC, JOBS_TOPIC]
             .into_iter()
             .filter(|it| image.topic(it).is_some_and(|it| !is_tiered(it)));
-        let resources = Vec::from_iter(plain.map(|name| ResourceChange {
+        let plain = Vec::from_iter(plain);
+        if !plain.is_empty() && self.now >= self.archive.tiering && self.archive.random.chance(30) {
+            self.enable_tiering(&plain);
+        }
+        if let Some(command) = self.next_backup_command() {
+            self.send_backup_command(command);
+        }
+        self.read_remote()
+    }
+
+    fn enable_tiering(&mut self, topics: &[&str]) {
+        let resources = Vec::from_iter(topics.iter().map(|&name| ResourceChange {
             resource: ConfigResource::Topic(name.into()),
             changes: vec![ConfigChange {
                 name: "remote.storage.enable".into(),
@@ -84,26 +97,16 @@ impl World {
             }],
             replace: false,
         }));
-        if !resources.is_empty()
-            && self.now >= self.archive.tiering
-            && self.archive.random.chance(30)
-        {
-            self.hand_in(
-                ControllerRequest::new(Ask::AlterConfigs(AlterConfigs {
-                    resources,
-                    validate_only: false,
-                }))
-                .0,
-            );
+        let ask = Ask::AlterConfigs(AlterConfigs { resources, validate_only: false });
+        self.hand_in(ControllerRequest::new(ask).0);
+    }
+
+    fn send_backup_command(&mut self, command: BackupCommand) {
+        self.trace.say(self.now, format_args!("{command:?}"));
+        let process = &self.machines[self.archive.random.index(self.machines.len())].process;
+        if let Some(archive) = process.as_ref().and_then(|it| it.archive.as_ref()) {
+            archive.hub.command(command, Reply::new(drop));
         }
-        if let Some(command) = self.next_backup_command() {
-            self.trace.say(self.now, format_args!("{command:?}"));
-            let process = &self.machines[self.archive.random.index(self.machines.len())].process;
-            if let Some(archive) = process.as_ref().and_then(|it| it.archive.as_ref()) {
-                archive.hub.command(command, Reply::new(drop));
-            }
-        }
-        self.read_remote()
     }
 
     fn next_backup_command(&mut self) -> Option<BackupCommand> {
