@@ -167,7 +167,8 @@ pub(crate) fn read(
 
 /// Reads batches, starting with the one whose base offset is `from`; returns none if there is no
 /// such batch. The log start offset may lie inside it. A gap batch that spans `from` is shortened
-/// to start there, because the other replica may still have records that were compacted here.
+/// to start there, because the other replica may still have records that were compacted here. If it
+/// spans `end` too, it is shortened to end there.
 fn read_from(
     view: &LogView,
     from: u64,
@@ -180,6 +181,9 @@ fn read_from(
         Err(LogError::OutOfRange { .. }) => return Ok(Vec::new()),
         Err(error) => return Err(error),
     };
+    if slice.is_empty() {
+        return Ok(Vec::from_iter(part_of_gap(view, from..end)?));
+    }
     if slice.first_offset == from {
         return Ok(slice.batches);
     }
@@ -196,6 +200,21 @@ fn read_from(
         slice.batches.insert(1, rest);
     }
     Ok(slice.batches)
+}
+
+/// A gap batch for these offsets, if they lie inside one. The core ends its reads at the batches
+/// that it remembers, and compaction may have joined those with earlier ones.
+fn part_of_gap(view: &LogView, offsets: Range<u64>) -> Result<Option<Bytes>, LogError> {
+    let start = offsets.start.max(view.start());
+    if start >= offsets.end {
+        return Ok(None);
+    }
+    let first = view.read(start, 0, true, view.end())?.batches.into_iter().next();
+    let header = first.and_then(|batch| BatchHeader::parse(&batch).ok());
+    let gap = header.filter(|gap| {
+        gap.is_gap() && gap.base_offset() <= offsets.start && offsets.end <= gap.end_offset()
+    });
+    Ok(gap.map(|gap| Batch::gap(&offsets, gap.leader_epoch()).to_bytes()))
 }
 
 /// Descriptors of whole batches from the one that begins at `from` on: at least one, then as many

@@ -1,14 +1,32 @@
-//! Tests of when a leader requests a compaction.
+//! Tests of when a leader requests a compaction, and of followers that lag behind one.
 
 use std::time::Duration;
 
 use synod_cluster::kafka_config::TopicConfig;
-use synod_cluster::limits::{DATA_TICKS, REPLICA_TICK};
+use synod_cluster::limits::{CHECK_QUORUM_TICKS, DATA_TICKS, REPLICA_TICK};
 use synod_wire::batch::{BatchBuilder, Compression, NewRecord};
 
 use super::super::lone::Harness;
 use super::*;
 use crate::compaction::{Goal, PassStep};
+use crate::testing::cluster::Cluster;
+
+/// All have the same key.
+fn batch_at(timestamp: i64) -> Batch {
+    let mut builder = BatchBuilder::new();
+    let record = NewRecord { timestamp, key: Some(b"k"), value: Some(b"v"), headers: &[] };
+    builder.append(&record).expect("fits");
+    let bytes = builder.build(Compression::None, ProducerStamp::NONE).expect("builds");
+    Batch::parse(bytes).expect("whole").0
+}
+
+fn compact(partition: &mut Partition, now_ms: i64) {
+    let goal = Goal { end: partition.due_compaction(now_ms).expect("dirty"), removed_end: 0 };
+    let mut pass = partition.begin_compaction(goal, now_ms).expect("log").expect("sealed");
+    while pass.step().expect("log") == PassStep::More {}
+    partition.handle_compacted(&mut pass);
+    partition.end_compaction().expect("log");
+}
 
 /// A compacted partition with one record per timestamp, each in its own segment, all with one key.
 fn written_at(times: &[i64], change: impl FnOnce(&mut TopicConfig)) -> Harness {
@@ -18,11 +36,7 @@ fn written_at(times: &[i64], change: impl FnOnce(&mut TopicConfig)) -> Harness {
     let mut harness = Harness::ready();
     harness.partition.configure(shared(config), &Config::default());
     for &timestamp in times {
-        let mut builder = BatchBuilder::new();
-        let record = NewRecord { timestamp, key: Some(b"k"), value: Some(b"v"), headers: &[] };
-        builder.append(&record).expect("fits");
-        let bytes = builder.build(Compression::None, ProducerStamp::NONE).expect("builds");
-        harness.append(Batch::parse(bytes).expect("whole").0, Acks::All);
+        harness.append(batch_at(timestamp), Acks::All);
         harness.sync();
         harness.journal();
         while let Some((_, job)) = harness.effects.background.pop() {
@@ -64,11 +78,7 @@ fn latest_values_expire_only_if_the_policy_includes_delete() {
         let Harness { mut partition, mut effects, .. } = written_at(&[1_000, 2_000, 9_000], |it| {
             (it.delete, it.retention) = (delete, Some(Duration::from_secs(5)));
         });
-        let goal = Goal { end: partition.due_compaction(9_000).expect("dirty"), removed_end: 0 };
-        let mut pass = partition.begin_compaction(goal, 9_000).expect("log").expect("sealed");
-        while pass.step().expect("log") == PassStep::More {}
-        partition.handle_compacted(&mut pass);
-        partition.end_compaction().expect("log");
+        compact(&mut partition, 9_000);
         assert_eq!(partition.compacted_end(), 2);
         partition.maintain(9_000, true, &mut effects).expect("log");
         assert_eq!(partition.log().start(), start);
@@ -105,4 +115,26 @@ fn max_lag_of_an_earlier_leaders_record_counts_from_its_timestamp() {
     harness.lead(2);
     assert!(!requests_roll(&mut harness, 6_000));
     assert!(requests_roll(&mut harness, 6_001));
+}
+
+/// The leader remembers the batches that it has not sent, and reads the lost ones from its log.
+#[test]
+fn follower_catches_up_after_lost_and_unsent_batches_became_one_gap() {
+    let mut cluster = Cluster::led();
+    let config = TopicConfig { compact: true, delete: false, segment_size: 100, ..topic_config() };
+    cluster.partition(1).configure(shared(config), &Config::default());
+    cluster.cut = vec![NodeId(3)];
+    for _ in 0..2 {
+        for _ in 0..5 {
+            cluster.node(1).append(batch_at(1_000), Acks::All);
+            cluster.quiesce();
+        }
+        // After this time, the leader sends the silent follower no more batches.
+        cluster.run(2 * CHECK_QUORUM_TICKS);
+    }
+    compact(cluster.partition(1), 9_000);
+    assert_eq!(cluster.partition(1).compacted_end(), 9);
+    cluster.cut.clear();
+    cluster.run(2 * CHECK_QUORUM_TICKS);
+    assert_eq!(cluster.partition(3).decided_end(), 10);
 }
