@@ -59,9 +59,13 @@ fn open_loop_measurements_keep_to_their_schedule() {
     let args = ["--rate", "200", "--seconds", "0.5", "--warmup", "0.2"];
     let latency = measure(&broker, &[&["latency"], &args[..]].concat());
     let count = number(&latency, "/latency_us/count");
-    // Those sent in the warm-up and acknowledged after it count, too.
-    assert!((95.0..=145.0).contains(&count), "{count}");
+    // Those sent in the warm-up and acknowledged after it count, too. A busy machine sends fewer,
+    // because the clock ends this run.
+    assert!(count <= 145.0, "{count}");
     assert!(number(&latency, "/check/acked") >= count);
+    let counted = measure(&broker, &["latency", "--rate", "200", "-n", "101", "--warmup", "0"]);
+    assert_eq!(number(&counted, "/latency_us/count"), 101.0);
+    assert!(number(&counted, "/seconds") >= 0.5, "{counted}");
     let end_to_end = measure(&broker, &[&["end-to-end"], &args[..]].concat());
     assert_eq!(number(&end_to_end, "/end_to_end_us/count"), 100.0);
     assert_eq!(number(&end_to_end, "/ack_us/count"), 100.0);
