@@ -185,8 +185,9 @@ impl Archive {
         split(bytes).take_while(|it| it.base_offset() < end).try_for_each(|batch| {
             let Some(log) = self.logs.get(&key) else { return Ok(()) };
             let Some(known) = log.batches.get(&batch.base_offset()) else { return Ok(()) };
-            let (expected, found) = (known.header(), batch.header());
-            let is_same = (expected.crc(), known.body()) == (found.crc(), batch.body());
+            let expected = known.header();
+            let found = batch.header();
+            let is_same = expected.crc() == found.crc() && known.body() == batch.body();
             let is_deleted =
                 found.is_gap() && Some(batch.end_offset()) <= log.untiered_deletion_end;
             demand(NAME, is_same || is_deleted, || format!("{key} has {expected:?}, not {found:?}"))
