@@ -131,8 +131,9 @@
 //!   the cluster has to make progress (`SYNOD_SEEDS=n` runs more of them,
 //!   `SYNOD_SEED=n SYNOD_TRACE=1` one of them); every planted bug is found by those within 1,000
 //!   seeds.
-//! * `.ci/test slow model::`: exhaustive within bounds: three replicas, competing ballots, two
-//!   batches, loss, reordering, a crash, corruption. `model::large` has larger bounds.
+//! * `.ci/test slow model::` and `.ci/test long model::`: exhaustive within bounds: three replicas,
+//!   competing ballots, two batches, loss, reordering, a crash, corruption. `model::large` has
+//!   larger bounds.
 //!
 //! # Limits
 //!

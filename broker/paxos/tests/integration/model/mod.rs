@@ -15,8 +15,8 @@
 //!
 //! The model has no ticks. The random schedules cover resends.
 //!
-//! `.ci/test slow model::` runs these checks. The larger bounds take from minutes to hours each,
-//! and gigabytes of memory:
+//! `.ci/test slow model::` runs these checks, and `.ci/test long model::` the two longest.
+//! The larger bounds take from minutes to hours each, and gigabytes of memory:
 //! `cargo test --release -p synod-paxos --test integration -- --ignored --nocapture model::large`.
 
 mod changes;
@@ -479,7 +479,7 @@ fn check(bounds: Bounds) {
 }
 
 #[test]
-#[ignore = "slow: only computes"]
+#[ignore = "long"]
 fn leader_and_candidate_are_safe_with_two_batches_and_a_crash() {
     check(Bounds {
         proposal_count: 2,
@@ -489,7 +489,7 @@ fn leader_and_candidate_are_safe_with_two_batches_and_a_crash() {
 }
 
 #[test]
-#[ignore = "slow: only computes"]
+#[ignore = "long"]
 fn two_candidates_from_empty_state_are_safe_with_two_batches() {
     check(Bounds {
         proposal_count: 2,
