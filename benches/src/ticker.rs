@@ -3,17 +3,15 @@
 use std::io;
 use std::time::Instant;
 
-use rustix::time::{
-    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
-    timerfd_settime,
-};
+use synod_system::Timer;
 use tokio::net::unix::pipe;
 
 /// Waits for points in time, one after the other.
 #[derive(Debug)]
 pub(crate) struct Ticker {
-    /// The system's timer. To the runtime it is a pipe: something that becomes readable.
-    timer: pipe::Receiver,
+    timer: Timer,
+    /// To the runtime the timer is a pipe: something that becomes readable.
+    expiries: pipe::Receiver,
 }
 
 impl Ticker {
@@ -22,9 +20,8 @@ impl Ticker {
     /// # Errors
     /// When the system has no descriptor to spare.
     pub(crate) fn new() -> io::Result<Self> {
-        let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
-        let timer = timerfd_create(TimerfdClockId::Monotonic, flags)?;
-        Ok(Self { timer: pipe::Receiver::from_owned_fd_unchecked(timer)? })
+        let (timer, expiries) = Timer::new()?;
+        Ok(Self { timer, expiries: pipe::Receiver::from_owned_fd_unchecked(expiries)? })
     }
 
     /// Returns at `at`, or at once when that has passed.
@@ -36,19 +33,12 @@ impl Ticker {
         if left.is_zero() {
             return Ok(());
         }
-        let spec = Itimerspec {
-            it_interval: Timespec { tv_sec: 0, tv_nsec: 0 },
-            it_value: Timespec {
-                tv_sec: i64::try_from(left.as_secs()).unwrap_or(i64::MAX),
-                tv_nsec: i64::from(left.subsec_nanos()),
-            },
-        };
-        timerfd_settime(&self.timer, TimerfdTimerFlags::empty(), &spec)?;
+        self.timer.set(left)?;
         loop {
-            self.timer.readable().await?;
+            self.expiries.readable().await?;
             // How often it expired: once, and nobody asks.
             let mut count = [0; 8];
-            match self.timer.try_read(&mut count) {
+            match self.expiries.try_read(&mut count) {
                 Ok(_) => return Ok(()),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(error) => return Err(error),

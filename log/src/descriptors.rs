@@ -35,8 +35,9 @@ pub fn limit() -> u64 {
 /// Any IO error; the limit stays as it was.
 pub fn raise_limit() -> io::Result<u64> {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    if current != maximum {
-        setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
+    let highest = synod_system::max_descriptor_limit();
+    if current != highest {
+        setrlimit(Resource::Nofile, Rlimit { current: highest, maximum })?;
     }
     Ok(limit())
 }

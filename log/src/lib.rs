@@ -88,9 +88,9 @@ pub use crate::log::recovery::RecoveryReport;
 pub use crate::log::{LazyLog, Log};
 pub use crate::log_error::{Corruption, LogError};
 pub use crate::memory::MemoryStorage;
+pub use crate::mmap::is_resident;
 #[expect(deprecated, reason = "a released name")]
 pub use crate::mmap::merge_freed_memory_at_once;
-pub use crate::mmap::{is_resident, populate};
 pub use crate::os::OsStorage;
 pub use crate::producers::{ProducerBatch, ProducerCheck, ProducerState, ProducerStates};
 pub use crate::storage::{File, Storage};
@@ -99,3 +99,4 @@ pub use crate::transactions::{AbortedTransaction, LastMarker, Transactions};
 pub use crate::view::{LogView, Slice};
 pub use crate::wal::{Wal, WalError};
 pub use crate::write_policy::MIN_OPERATION_SIZE;
+pub use synod_system::populate;

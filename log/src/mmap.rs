@@ -1,25 +1,19 @@
-//! The workspace's only `unsafe` system calls: read-only file mappings, file leases, huge pages,
-//! writeback, and one allocator setting.
+//! Read-only file mappings, huge pages, and one allocator setting.
 #![expect(unsafe_code, reason = "mapping a file is unsafe by nature; all of it is in this module")]
 
 use std::ops::Range;
-use std::os::fd::AsRawFd as _;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock, Mutex};
+use std::sync::{Arc, LazyLock};
 use std::{fs, io, slice};
 
 use bytes::Bytes;
-use memmap2::{Advice, MmapOptions, MmapRaw};
+use memmap2::{MmapOptions, MmapRaw};
 use rustix::io::Errno;
-use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled};
 
 /// Pages that one system call of [`is_resident`] looks at.
 const RESIDENCY_PAGE_COUNT: usize = 1024;
 
-/// `F_SETSIG` of `fcntl(2)`.
-const SET_SIGNAL: libc::c_int = 10;
-
-/// How far the mapping of a file that has grown reaches beyond its end. A new mapping forevery
+/// How far the mapping of a file that has grown reaches beyond its end. A new mapping for each
 /// append would interrupt all cores to flush their TLBs. A much longer one would keep the pages
 /// that were read in the resident memory of the process.
 const GROWTH_SIZE: usize = 4 << 20;
@@ -64,10 +58,8 @@ static COUNT: AtomicUsize = AtomicUsize::new(0);
 
 /// Limit on file mappings: half of `vm.max_map_count`. The heap and thread stacks need mappings
 /// too, and the process aborts if it cannot get those.
-static COUNT_LIMIT: LazyLock<usize> = LazyLock::new(|| {
-    let limit = fs::read_to_string("/proc/sys/vm/max_map_count").ok();
-    limit.and_then(|limit| limit.trim().parse().ok()).unwrap_or(1 << 16) / 2
-});
+static COUNT_LIMIT: LazyLock<usize> =
+    LazyLock::new(|| synod_system::max_mapping_count().unwrap_or(1 << 16) / 2);
 
 #[derive(Debug)]
 struct Mapping {
@@ -138,19 +130,10 @@ impl HugePage {
     pub(crate) const SIZE: usize = 2 << 20;
 
     pub(crate) fn new() -> io::Result<HugePage> {
-        static ALLOWING: Mutex<()> = Mutex::new(());
         // Only an aligned part of this is used, and the rest takes no memory.
         let mut map = MmapOptions::new().len(2 * Self::SIZE).map_anon()?;
         let start = map.as_ptr().addr().wrapping_neg() % Self::SIZE;
-        // If any of these calls fails, the memory has ordinary pages.
-        let _ = map.advise_range(Advice::HugePage, start, Self::SIZE);
-        // The allocator disables huge pages for the process. The setting applies at the first
-        // write.
-        let _allowing = ALLOWING.lock();
-        let were_off = transparent_huge_pages_are_disabled() == Ok(true);
-        let _ = disable_transparent_huge_pages(false);
-        map[start] = 1;
-        let _ = disable_transparent_huge_pages(were_off);
+        synod_system::use_huge_page(&mut map, start..start + Self::SIZE);
         Ok(HugePage { map: Arc::new(map.into()), free: start..start + Self::SIZE })
     }
 
@@ -214,18 +197,6 @@ fn is_chunk_resident(bytes: &[u8]) -> bool {
     status == 0 && pages[..page_count].iter().all(|page| page & 1 == 1)
 }
 
-/// Brings all pages that hold `bytes`, a slice of a mapping, into memory and into the page tables.
-/// `false` if some cannot be read, where touching them would end the process, or if the system
-/// (Linux before 5.14) does not do that.
-pub fn populate(bytes: &[u8]) -> bool {
-    let misaligned = bytes.as_ptr() as usize % rustix::param::page_size();
-    let start = bytes.as_ptr().wrapping_sub(misaligned).cast_mut().cast();
-    // SAFETY: this advice changes no memory, and fails for addresses that are not mapped.
-    let status =
-        unsafe { libc::madvise(start, bytes.len() + misaligned, libc::MADV_POPULATE_READ) };
-    status == 0
-}
-
 /// Disables glibc's fast bins, so that small blocks are coalesced when they are freed. Otherwise
 /// the allocating thread later coalesces them all at once, which stalls a shard for 50 ms after
 /// another thread has dropped its large map. Call it first in `main`.
@@ -237,45 +208,6 @@ pub fn merge_freed_memory_at_once() {
     unsafe {
         libc::mallopt(libc::M_MXFAST, 0);
     }
-}
-
-/// Whether this is the only descriptor of the file, and nothing maps it, in any process. The system
-/// grants a write lease on that condition only (`fcntl(2)`, `F_SETLEASE`).
-///
-/// # Errors
-/// `Unsupported` unless the file system is ext4, XFS or Btrfs: on a stacked file system, a mapping
-/// belongs to the underlying file and a lease does not detect it. Any other error means that the
-/// kernel grants no lease.
-pub(crate) fn is_sole_user(file: &fs::File) -> io::Result<bool> {
-    let file_system = rustix::fs::fstatfs(file)?.f_type;
-    if ![libc::EXT4_SUPER_MAGIC, libc::XFS_SUPER_MAGIC, libc::BTRFS_SUPER_MAGIC]
-        .contains(&file_system)
-    {
-        return Err(io::ErrorKind::Unsupported.into());
-    }
-    let control = |command: libc::c_int, argument: libc::c_int| {
-        // SAFETY: the call takes three numbers and reads and writes no memory of this process.
-        match unsafe { libc::fcntl(file.as_raw_fd(), command, argument) } {
-            0 => Ok(()),
-            _ => Err(io::Error::last_os_error()),
-        }
-    };
-    // Opening the file while the lease is held raises a signal, which by default terminates the
-    // process. SIGURG is ignored instead.
-    control(SET_SIGNAL, libc::SIGURG)?;
-    match control(libc::F_SETLEASE, libc::F_WRLCK) {
-        // Release the lease at once, because holding it would block other opens of the file.
-        Ok(()) => control(libc::F_SETLEASE, libc::F_UNLCK).map(|()| true),
-        Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(false),
-        Err(error) => Err(error),
-    }
-}
-
-/// Begins to write a file's dirty pages. The next sync reports the errors of those writes, and does
-/// all the work if this call is not supported.
-pub(crate) fn start_writeback(file: &fs::File) {
-    // SAFETY: the descriptor is open, and the call does not access this process's memory.
-    unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
 }
 
 #[cfg(test)]

@@ -5,9 +5,7 @@ mod remains;
 
 use std::fs;
 use std::io::{self, IoSlice, Read as _};
-use std::mem::MaybeUninit;
 use std::ops::Range;
-use std::os::fd::OwnedFd;
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -15,9 +13,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
-use rustix::fs::{
-    Advice, AtFlags, FallocateFlags, FileType, Mode, OFlags, RawDir, RawDirEntry, StatxFlags,
-};
 use rustix::io::Errno;
 
 use self::direct::Direct;
@@ -31,12 +26,6 @@ use crate::waiting;
 
 /// Bytes read at a time where a range cannot be brought into memory by its mapping.
 const LOAD_SIZE: usize = 128 * 1024;
-
-/// Bytes of directory entries that are read at a time.
-const LIST_SIZE: usize = 16 * 1024;
-
-/// The position that ext4 reports after the last entry. It saves the call that returns no entry.
-const END_OF_DIRECTORY: u64 = i64::MAX as u64;
 
 /// Parts that the system takes in one vectored write (`IOV_MAX`).
 const PARTS_PER_WRITE: usize = 1024;
@@ -87,19 +76,7 @@ impl Storage for OsStorage {
     }
 
     fn list(&self, path: &Path) -> io::Result<Vec<Entry>> {
-        // Unlike `fs::read_dir`, this needs no `fstat` and no large allocation for each directory.
-        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-        let dir = rustix::fs::open(path, flags, Mode::empty())?;
-        let mut buffer = [MaybeUninit::uninit(); LIST_SIZE];
-        let (mut found, mut entries) = (RawDir::new(&dir, &mut buffer), Vec::new());
-        while let Some(entry) = found.next().transpose()? {
-            if ![c".", c".."].contains(&entry.file_name()) {
-                entries.extend(describe(&dir, &entry)?);
-            }
-            if entry.next_entry_cookie() == END_OF_DIRECTORY {
-                break;
-            }
-        }
+        let mut entries = Vec::from_iter(synod_system::list(path)?.into_iter().map(entry));
         entries.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(entries)
     }
@@ -114,7 +91,8 @@ impl Storage for OsStorage {
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         waiting::assert_allowed("a sync");
-        fs::File::open(path)?.sync_all().map_err(io::Error::other)
+        let directory = fs::File::open(path)?;
+        unless_skipped(|| directory.sync_all()).map_err(io::Error::other)
     }
 
     fn lock(&self, path: &Path) -> Result<Box<dyn Lock>, LockError> {
@@ -162,35 +140,12 @@ impl Storage for OsStorage {
     }
 }
 
-/// `None` if the entry was removed since its directory was read.
-fn describe(dir: &OwnedFd, entry: &RawDirEntry<'_>) -> io::Result<Option<Entry>> {
-    let name = entry.file_name();
-    let (kind, size) = match entry.file_type() {
-        FileType::Directory => (EntryKind::Directory, 0),
-        _ => match rustix::fs::statat(dir, name, AtFlags::SYMLINK_NOFOLLOW) {
-            Ok(stat) => match FileType::from_raw_mode(stat.st_mode) {
-                FileType::RegularFile => (EntryKind::File, stat.st_size.unsigned_abs()),
-                FileType::Directory => (EntryKind::Directory, 0),
-                _ => (EntryKind::Other, 0),
-            },
-            Err(Errno::NOENT) => return Ok(None),
-            Err(error) => return Err(error.into()),
-        },
-    };
-    Ok(Some(Entry { name: name.to_string_lossy().into_owned(), kind, size }))
-}
-
-/// Returns the size without requesting timestamps. After a timestamp query, Linux 6.13 and later
-/// give the next write a fine-grained timestamp, which dirties the inode. That would happen often,
-/// because each overlapping sync reopens its segment.
-fn regular_file_size(file: &fs::File) -> io::Result<u64> {
-    let fields = StatxFlags::TYPE | StatxFlags::SIZE;
-    let (is_file, size) = match rustix::fs::statx(file, c"", AtFlags::EMPTY_PATH, fields) {
-        Ok(it) => (FileType::from_raw_mode(it.stx_mode.into()).is_file(), it.stx_size),
-        // An old kernel lacks the call, or a sandbox forbids it.
-        Err(_) => file.metadata().map(|it| (it.is_file(), it.len()))?,
-    };
-    if is_file { Ok(size) } else { Err(invalid("not a regular file")) }
+fn entry((name, kind): (String, synod_system::EntryKind)) -> Entry {
+    match kind {
+        synod_system::EntryKind::File { size } => Entry { name, kind: EntryKind::File, size },
+        synod_system::EntryKind::Directory => Entry { name, kind: EntryKind::Directory, size: 0 },
+        synod_system::EntryKind::Other => Entry { name, kind: EntryKind::Other, size: 0 },
+    }
 }
 
 /// Reads the process id that the lock's holder noted.
@@ -230,8 +185,9 @@ struct OsFile {
 
 impl OsFile {
     fn new(file: fs::File) -> io::Result<Self> {
+        let size = synod_system::regular_file_size(&file)?;
         Ok(Self {
-            size: AtomicU64::new(regular_file_size(&file)?),
+            size: AtomicU64::new(size.ok_or_else(|| invalid("not a regular file"))?),
             file,
             growth: Mutex::new(()),
             map: RwLock::default(),
@@ -305,15 +261,6 @@ impl OsFile {
         let mut map = self.map.write().unwrap_or_else(PoisonError::into_inner);
         map.extend(&self.file, usize::try_from(self.size()).map_err(invalid)?)
     }
-
-    fn advise(&self, range: Range<u64>, advice: Advice) {
-        let Some(size) = std::num::NonZeroU64::new(range.end.saturating_sub(range.start)) else {
-            return;
-        };
-        if let Err(error) = rustix::fs::fadvise(&self.file, range.start, Some(size), advice) {
-            tracing::trace!(%error, "the kernel rejected advice on a file's access pattern");
-        }
-    }
 }
 
 impl File for OsFile {
@@ -324,7 +271,7 @@ impl File for OsFile {
     }
 
     fn overwrites_in_place(&self) -> bool {
-        overwrites_in_place(&self.file)
+        synod_system::overwrites_in_place(&self.file)
     }
 
     fn size(&self) -> u64 {
@@ -349,7 +296,8 @@ impl File for OsFile {
     fn write_direct(&self, bytes: &[u8], position: u64) -> io::Result<()> {
         self.refuse_if_failed()?;
         let is_inside = position.saturating_add(bytes.len() as u64) <= self.size();
-        if is_inside && self.note(self.direct.try_write(&self.file, bytes, position))? {
+        let is_direct = is_inside && !SKIPS_SYNCS.load(Ordering::Relaxed);
+        if is_direct && self.note(self.direct.try_write(&self.file, bytes, position))? {
             WRITTEN_SIZE.fetch_add(bytes.len() as u64, Ordering::Relaxed);
             return Ok(());
         }
@@ -357,12 +305,9 @@ impl File for OsFile {
     }
 
     fn allocate(&self, range: Range<u64>) -> io::Result<()> {
-        let (flags, size) = (FallocateFlags::empty(), range.end.saturating_sub(range.start));
-        let allocate = move || rustix::fs::fallocate(&self.file, flags, range.start, size);
-        self.write_up_to(range.end, || match rustix::io::retry_on_intr(allocate) {
-            // The file system does not support it, or a sandbox forbids it.
-            Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::PERM) => write_zeros(&self.file, range),
-            result => Ok(result?),
+        self.write_up_to(range.end, || match synod_system::allocate(&self.file, range.clone())? {
+            true => Ok(()),
+            false => write_zeros(&self.file, range),
         })
     }
 
@@ -375,15 +320,17 @@ impl File for OsFile {
     }
 
     fn begin_sync(&self) -> io::Result<()> {
-        mmap::start_writeback(&self.file);
-        Ok(())
+        unless_skipped(|| {
+            synod_system::start_writeback(&self.file);
+            Ok(())
+        })
     }
 
     fn sync(&self) -> io::Result<()> {
         waiting::assert_allowed("a sync");
         self.refuse_if_failed()?;
         // A full disk during a sync has lost pages that counted as written, so it is fatal too.
-        self.file.sync_data().map_err(|error| {
+        unless_skipped(|| self.file.sync_data()).map_err(|error| {
             self.failed.store(true, Ordering::Release);
             io::Error::other(error)
         })?;
@@ -433,7 +380,7 @@ impl File for OsFile {
 
     fn load(&self, range: Range<u64>) -> io::Result<()> {
         waiting::assert_allowed("a cold read");
-        if mmap::populate(&self.read(range.clone())?) {
+        if synod_system::populate(&self.read(range.clone())?) {
             return Ok(());
         }
         // Fall back to plain reads, which also return the actual error.
@@ -449,23 +396,33 @@ impl File for OsFile {
     }
 
     fn prefetch(&self, range: Range<u64>) {
-        self.advise(range, Advice::WillNeed);
+        log_rejected_advice(synod_system::prefetch(&self.file, range));
     }
 
     fn evict(&self, range: Range<u64>) {
-        self.advise(range, Advice::DontNeed);
+        log_rejected_advice(synod_system::evict(&self.file, range));
     }
 
     fn release(&self, range: Range<u64>) {
         if range.start >= range.end || range.end > self.size() {
             return;
         }
-        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-        let size = range.end - range.start;
-        if let Err(error) = rustix::fs::fallocate(&self.file, flags, range.start, size) {
+        if let Err(error) = synod_system::release(&self.file, range) {
             tracing::trace!(%error, "cannot release a file's unused disk space");
         }
     }
+}
+
+static SKIPS_SYNCS: AtomicBool = AtomicBool::new(false);
+
+/// Makes every later sync of this process do nothing. Its data then survives `kill -9`, but not a
+/// crash of the machine, so this is only for a cluster that is thrown away.
+pub fn skip_syncs() {
+    SKIPS_SYNCS.store(true, Ordering::Relaxed);
+}
+
+fn unless_skipped(sync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    if SKIPS_SYNCS.load(Ordering::Relaxed) { Ok(()) } else { sync() }
 }
 
 static SYNC_COUNT: AtomicU64 = AtomicU64::new(0);
@@ -482,9 +439,10 @@ pub fn written_size() -> u64 {
     WRITTEN_SIZE.load(Ordering::Relaxed)
 }
 
-fn overwrites_in_place(file: &fs::File) -> bool {
-    let known = [libc::EXT4_SUPER_MAGIC, libc::XFS_SUPER_MAGIC, libc::TMPFS_MAGIC];
-    rustix::fs::fstatfs(file).is_ok_and(|it| known.contains(&it.f_type))
+fn log_rejected_advice(result: io::Result<()>) {
+    if let Err(error) = result {
+        tracing::trace!(%error, "the kernel rejected advice on a file's access pattern");
+    }
 }
 
 fn write_zeros(file: &fs::File, mut range: Range<u64>) -> io::Result<()> {

@@ -73,7 +73,7 @@ pub struct Entry {
     pub name: String,
     /// The entry's type.
     pub kind: EntryKind,
-    /// Length in bytes of a file; 0 foreverything else.
+    /// Length in bytes of a file; 0 for everything else.
     pub size: u64,
 }
 

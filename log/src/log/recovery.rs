@@ -12,6 +12,7 @@
 //! Truncated bytes close to the new end are zeroed here. Older bytes further on count as unprepared
 //! space, which [`Segment::reserve`] zeroes and syncs before an append gets near.
 
+mod deleted;
 mod scan;
 
 use std::ops::Range;
@@ -22,7 +23,6 @@ use self::scan::Recovery;
 use crate::compaction::progress::ProgressFile;
 use crate::config::LogConfig;
 use crate::epochs_file::EpochsFile;
-use crate::error::is_resource_exhausted;
 use crate::file_names::{INDEX_SUFFIX, LOG_SUFFIX, file_name, parse_file_name};
 use crate::jobs::DELETED_EXTENSION;
 use crate::log::Log;
@@ -30,12 +30,12 @@ use crate::log::maintenance::Maintenance;
 use crate::log::unsynced::Unsynced;
 use crate::log_error::{Corruption, LogError, LogResult};
 use crate::planted::{PlantedBug, is_planted};
-use crate::producers::{ProducerSnapshot, ProducerStates};
+use crate::producers::ProducerSnapshot;
 use crate::rewrite::{PATCHING_EXTENSION, finish_patch};
 use crate::segment::{Segment, seal};
-use crate::snapshots::{SNAPSHOT_SUFFIX, Snapshots, embedded};
+use crate::snapshots::{SNAPSHOT_SUFFIX, Snapshots};
 use crate::start::StartFile;
-use crate::storage::{Access, EntryKind, Storage, replace_file};
+use crate::storage::{EntryKind, Storage};
 use crate::view::Shared;
 use crate::walk::{Frame, Walker};
 
@@ -157,7 +157,8 @@ fn recover(
     };
     recovery.drop_joined(&mut found, &progress.get().joined)?;
     recovery.remove_leftovers(&found)?;
-    extract_producers(&*storage, dir, &mut found).map_err(LogError::io(dir))?;
+    deleted::save_producers(&storage, dir, start_file.get(), &mut found)
+        .map_err(LogError::io(dir))?;
     let start = recovery.drop_before_start(&mut found, &start_file)?;
     recovery.drop_headless(&mut found, start)?;
     recovery.recover_segments(&found.segments, start)?;
@@ -197,21 +198,6 @@ fn recover(
     log.check_segments();
     log.check();
     Ok((log, report))
-}
-
-/// Makes a snapshot file of the producer state that a deletion on a full disk has left.
-fn extract_producers(storage: &dyn Storage, dir: &Path, found: &mut Found) -> std::io::Result<()> {
-    let Some(base) = found.deleted.last() else { return Ok(()) };
-    let path = dir.join(file_name(*base, &format!(".{DELETED_EXTENSION}")));
-    let image = embedded(&*storage.open_file(&path, Access::ReadWrite)?).unwrap_or_default();
-    let snapshot = ProducerStates::decode(&image);
-    let Some(offset) = snapshot.as_ref().map(|it| it.offset) else { return Ok(()) };
-    match replace_file(storage, &dir.join(file_name(offset, SNAPSHOT_SUFFIX)), &image) {
-        Err(error) if is_resource_exhausted(&error) => found.embedded = snapshot,
-        Ok(()) if !found.snapshots.contains(&offset) => found.snapshots.push(offset),
-        result => result?,
-    }
-    Ok(())
 }
 
 /// Opens the snapshots up to `end` and deletes the later ones.

@@ -2,8 +2,7 @@
 
 use std::fs;
 use std::io;
-use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::FileExt as _;
 use std::sync::OnceLock;
 
 use crate::descriptors;
@@ -41,12 +40,10 @@ impl Direct {
 /// Reopens the file with `O_DIRECT` if its file system overwrites in place. Other file systems
 /// emulate direct writes, or are slower with them.
 fn reopen(file: &fs::File) -> Option<fs::File> {
-    if !super::overwrites_in_place(file) {
+    if !synod_system::overwrites_in_place(file) {
         return None;
     }
-    let path = format!("/proc/self/fd/{}", file.as_raw_fd());
-    let direct = fs::OpenOptions::new().write(true).custom_flags(libc::O_DIRECT).open(path);
-    direct
+    synod_system::reopen_direct(file)
         .inspect_err(|error| tracing::debug!(%error, "direct I/O is unavailable for the WAL"))
         .ok()
         .filter(|direct| descriptors::may_keep_file(direct, Stay::ForWrites))

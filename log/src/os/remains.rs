@@ -14,7 +14,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::mmap;
+use synod_system::is_sole_user;
 
 /// Bytes freed per step. Files up to this size are removed at once.
 const PIECE_SIZE: u64 = 2 << 20;
@@ -71,7 +71,7 @@ fn run(arrivals: &Receiver<fs::File>) {
             Ok(_) | Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
         }
-        remains.retain(|file| match mmap::is_sole_user(file) {
+        remains.retain(|file| match is_sole_user(file) {
             Ok(true) => {
                 if let Err(error) = give_back(file) {
                     tracing::debug!(
@@ -107,6 +107,7 @@ mod tests {
     use std::sync::atomic::{AtomicBool, Ordering};
 
     use super::*;
+    use crate::mmap;
 
     fn large_file(path: &Path) -> fs::File {
         let file = fs::File::options().read(true).write(true).create_new(true).open(path).unwrap();
@@ -121,20 +122,20 @@ mod tests {
         let reader = large_file(&path);
         let remains = open_large(&path).unwrap();
         fs::remove_file(&path).unwrap();
-        match mmap::is_sole_user(&remains) {
+        match is_sole_user(&remains) {
             Err(error) if error.kind() == io::ErrorKind::Unsupported => return,
             answer => assert!(!answer.unwrap(), "open"),
         }
         let mut map = mmap::Map::default();
         map.extend(&reader, PIECE_SIZE as usize).unwrap();
         drop(reader);
-        assert!(!mmap::is_sole_user(&remains).unwrap(), "mapped");
+        assert!(!is_sole_user(&remains).unwrap(), "mapped");
         let slice = map.bytes().slice(100..200);
         drop(map);
-        assert!(!mmap::is_sole_user(&remains).unwrap(), "a slice of the map");
+        assert!(!is_sole_user(&remains).unwrap(), "a slice of the map");
         assert_eq!(slice[..], [7; 100]);
         drop(slice);
-        assert!(mmap::is_sole_user(&remains).unwrap());
+        assert!(is_sole_user(&remains).unwrap());
         give_back(&remains).unwrap();
         let metadata = remains.metadata().unwrap();
         assert_eq!((metadata.len(), metadata.blocks()), (0, 0));
@@ -153,7 +154,7 @@ mod tests {
                 }
             });
             for _ in 0..20_000 {
-                let _ = mmap::is_sole_user(&file);
+                let _ = is_sole_user(&file);
             }
             is_done.store(true, Ordering::Relaxed);
         });

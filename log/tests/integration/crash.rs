@@ -362,6 +362,26 @@ fn producers_of_segments_deleted_on_a_full_disk_are_stored_once_there_is_space()
     assert!(log.producers().state(7).is_some());
 }
 
+/// The start is stored while the segment is active, and so before the snapshot that replaces it.
+#[test]
+fn producers_of_an_emptied_segment_survive_a_crash_between_its_roll_and_its_removal() {
+    let memory = prepared(0);
+    let storage: Arc<dyn Storage> = Arc::new(memory.clone());
+    for offset in 0..3 {
+        let (mut log, _) = open(&storage, DIR.as_ref(), &config(), offset);
+        let id = offset as i64;
+        assert!((0..id).all(|it| log.producers().state(it).is_some()), "before {offset}");
+        let batch = BatchSpec::new(offset, 1).leader_epoch(1).producer(id, 0, 0).batch();
+        log.append(&[batch]).expect("space");
+        sync(&mut log);
+        log.advance_start(log.end());
+        run_background(&mut log);
+        log.roll().expect("rolled");
+        drop(log);
+        memory.crash();
+    }
+}
+
 /// The mark may be a little behind what was acknowledged when the process ends.
 #[test]
 fn faulty_range_includes_intact_batches_beyond_the_mark() {
