@@ -1,10 +1,14 @@
 //! Converts JKS and PKCS#12 stores to PEM, in memory. Any other file is returned as it is.
 
+use std::collections::BTreeMap;
+
 use base64::prelude::{BASE64_STANDARD, Engine};
 use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
+use rustls::sign::CertifiedKey;
 
 use crate::encoding::read_secret;
+use crate::{certified_key, jks_certificates};
 
 const JKS: &[u8] = &[0xfe, 0xed, 0xfe, 0xed];
 const UNREADABLE: &str = "the store's password is missing or wrong, or the store is corrupt";
@@ -18,38 +22,75 @@ pub fn password(setting: Option<&str>) -> Result<String, String> {
 
 /// The key with the first alias, and its chain. Only JKS has a separate password for keys.
 pub fn identity(file: &[u8], password: &str, key_password: &str) -> Result<Vec<u8>, String> {
-    let (key, chain) = if file.starts_with(JKS) {
-        let store = open_jks(file, password)?;
-        let alias = store.aliases().into_iter().filter(|it| store.is_private_key_entry(it)).min();
-        let password = latin1(if key_password.is_empty() { password } else { key_password })?;
-        let entry = store.get_private_key_entry(&alias.ok_or(NO_KEY)?, &password);
-        let entry = entry.or(Err("the key's password is missing or wrong"))?;
-        (
-            entry.private_key,
-            Vec::from_iter(entry.certificate_chain.into_iter().map(|it| it.content)),
-        )
-    } else if is_pkcs12(file) {
-        let store = open_pkcs12(file, password, Pkcs12ImportPolicy::Strict)?;
-        let (_, entry) = store.private_key_chain().ok_or(NO_KEY)?;
-        (entry.key().as_der().into(), entry.certs().iter().map(|it| it.as_der().into()).collect())
-    } else {
+    if !is_store(file) {
         return Ok(file.into());
-    };
-    Ok([pem("CERTIFICATE", &chain), pem("PRIVATE KEY", &[key])].concat())
+    }
+    key_entries(file, password, key_password)?.into_values().next().ok_or(NO_KEY)?
 }
 
-/// The certificates that Java would trust: of a key's chain, only the first.
+/// Whether the file is a JKS or PKCS#12 store.
+pub fn is_store(file: &[u8]) -> bool {
+    file.starts_with(JKS) || is_pkcs12(file)
+}
+
+/// The usable keys of a store by their aliases, and at least one. Other programs' keys in the same
+/// store may have other passwords or algorithms.
+pub fn keys(
+    file: &[u8],
+    password: &str,
+    key_password: &str,
+) -> Result<BTreeMap<String, CertifiedKey>, String> {
+    let parse = |text: Vec<u8>| {
+        certified_key(crate::pem::certificates(&text)?, crate::pem::private_key(&text)?)
+    };
+    let mut usable = BTreeMap::new();
+    let mut last_error = NO_KEY.to_owned();
+    for (alias, entry) in key_entries(file, password, key_password)? {
+        match entry.and_then(parse) {
+            Ok(key) => _ = usable.insert(alias, key),
+            Err(error) => last_error = error,
+        }
+    }
+    if usable.is_empty() { Err(last_error) } else { Ok(usable) }
+}
+
+/// For each alias, its chain and key as PEM, or why they cannot be read.
+type KeyEntries = BTreeMap<String, Result<Vec<u8>, String>>;
+
+fn key_entries(file: &[u8], password: &str, key_password: &str) -> Result<KeyEntries, String> {
+    let text =
+        |key, chain: Vec<_>| [pem("CERTIFICATE", &chain), pem("PRIVATE KEY", &[key])].concat();
+    let mut entries = KeyEntries::new();
+    if file.starts_with(JKS) {
+        let store = open_jks(file, password)?;
+        let password = latin1(if key_password.is_empty() { password } else { key_password })?;
+        for alias in store.aliases().into_iter().filter(|it| store.is_private_key_entry(it)) {
+            let entry = store.get_private_key_entry(&alias, &password).map(|entry| {
+                let chain = entry.certificate_chain.into_iter().map(|it| it.content);
+                text(entry.private_key, chain.collect())
+            });
+            entries.insert(alias, entry.or(Err("the key's password is missing or wrong".into())));
+        }
+    } else {
+        for (alias, entry) in open_pkcs12(file, password, Pkcs12ImportPolicy::Strict)?.entries() {
+            if let KeyStoreEntry::PrivateKeyChain(entry) = entry {
+                let chain = entry.certs().iter().map(|it| it.as_der().into()).collect();
+                entries.insert(alias.clone(), Ok(text(entry.key().as_der().into(), chain)));
+            }
+        }
+    }
+    Ok(entries)
+}
+
+/// The certificates that Java would trust: of a key's chain, only the first. As in Java, a JKS
+/// store needs its password only to verify its checksum.
 pub fn authorities(file: &[u8], password: &str) -> Result<Vec<u8>, String> {
     let mut all = Vec::new();
     if file.starts_with(JKS) {
-        let store = open_jks(file, password)?;
-        for alias in store.aliases() {
-            let chain = store.get_private_key_entry_certificate_chain(&alias).unwrap_or_default();
-            all.extend(chain.first().map(|it| it.content.clone()));
-            all.extend(
-                store.get_trusted_certificate_entry(&alias).map(|it| it.certificate.content),
-            );
+        if !password.is_empty() {
+            open_jks(file, password)?;
         }
+        all = jks_certificates::read(file).ok_or("the JKS store is corrupt")?;
     } else if is_pkcs12(file) {
         let mut store = open_pkcs12(file, password, Pkcs12ImportPolicy::Strict)?;
         if store.entries_len() == 0 {

@@ -5,6 +5,10 @@ mod chain;
 mod ecdsa;
 pub mod encoding;
 #[cfg(feature = "keystores")]
+mod jks_certificates;
+#[doc(hidden)]
+pub mod key_choice;
+#[cfg(feature = "keystores")]
 pub mod keystore;
 pub mod pem;
 pub mod scram;

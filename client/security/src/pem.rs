@@ -66,7 +66,8 @@ pub fn authorities(file: &[u8]) -> Result<RootCertStore, String> {
 pub fn system_authorities() -> Result<RootCertStore, String> {
     let named = env::var_os("SSL_CERT_FILE").filter(|path| !path.is_empty()).map(PathBuf::from);
     // `load_native_certs` would drop the system's CAs as soon as `SSL_CERT_DIR` is set.
-    let file = named.or_else(|| openssl_probe::probe().cert_file);
+    let of_macos = || Some(PathBuf::from("/etc/ssl/cert.pem")).filter(|path| path.exists());
+    let file = named.or_else(|| openssl_probe::probe().cert_file).or_else(of_macos);
     authorities_in(file, &env::var_os("SSL_CERT_DIR").unwrap_or_default())
 }
 

@@ -6,8 +6,9 @@ use std::{fmt, io};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::sign::SingleCertAndKey;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use synod_security::key_choice::ClientKeys;
 use tokio::io::BufReader;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -80,6 +81,14 @@ impl Tls {
         let identity = certified_key(chain, key).map_err(unfit("key"))?;
         self.change().client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(identity));
         Ok(self)
+    }
+
+    /// As [`Tls::identity`], with all keys of a key store.
+    #[doc(hidden)]
+    pub fn identities(mut self, keys: impl Iterator<Item = CertifiedKey>) -> Self {
+        let keys = ClientKeys(keys.map(Arc::new).collect());
+        self.change().client_auth_cert_resolver = Arc::new(keys);
+        self
     }
 
     /// Disables host name verification. Any holder of a certificate from a trusted CA can then
