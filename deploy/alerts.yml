@@ -77,6 +77,10 @@ groups:
         expr: max by (mirror) (synod_mirror_source_written_topics) > 0
         annotations:
           summary: "The source of {{ $labels.mirror }} has records that {{ $value }} promoted topics lack"
+      - alert: SynodObjectStoreMissing
+        expr: synod_object_store_missing == 1
+        annotations:
+          summary: "{{ $labels.instance }} cannot read or upload tiered records; set object_store.url"
       - alert: SynodUploadLagging
         expr: synod_tiered_upload_lag_seconds > 1800
         annotations:
@@ -95,6 +99,20 @@ groups:
         expr: max by (job) (synod_backup_failed) > 0
         annotations:
           summary: "The last backup or restore has failed; run synod backup status"
+      - alert: SynodBackupStuck
+        expr: max by (job) (synod_backup_retrying) > 0
+        for: 2m
+        annotations:
+          summary: "The running backup or restore makes no progress; run synod backup status"
+      - alert: SynodObjectStoreCorrupt
+        expr: max by (job) (synod_object_store_problems) > 0
+        annotations:
+          summary: "A backup or a tiered topic is corrupt, or the cleanup is blocked; run synod backup status"
+      - alert: SynodRetentionPaused
+        expr: max by (job) (synod_retention_paused) > 0
+        for: 1h
+        annotations:
+          summary: "Retention is paused since a restore, so the disks fill up; run synod backup resume-retention"
       - alert: SynodDescriptorsRunningOut
         expr: process_open_fds{job="synod"} / process_max_fds{job="synod"} > 0.4
         annotations:

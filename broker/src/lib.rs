@@ -1,7 +1,8 @@
-//! The `synod` binary: the broker with its settings, the command line, the demo and the benches.
+//! The `synod` binary: the broker with its settings, the command line, and local clusters.
 
 pub mod cli;
 pub mod config;
 mod console;
 pub mod demo;
+pub mod local_cluster;
 pub mod logging;

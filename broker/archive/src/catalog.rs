@@ -1,137 +1,161 @@
 //! The backups in the store: those of this cluster, and those of others with the same prefix.
 
-use std::collections::BTreeMap;
-
-use futures_util::{StreamExt, TryStreamExt, stream};
+use synod_node::config::StoreAccess;
 use synod_node::controller::archive::ArchiveRequest;
+use synod_node::metadata::CLAIMS_LEVEL;
 use synod_node::metadata::archive::{Backup, Task};
-use synod_node::text::shown;
 use synod_wire::backup::BackupInfo;
 
 use crate::context::Archive;
-use crate::fault::{Fault, Result, corrupt};
-use crate::format::{self, Contents, names};
+use crate::entries::is_same;
+use crate::fault::{Fault, Result};
+use crate::format::names;
 use crate::peers::Request;
+use crate::sharing::{Clusters, Seen};
+use crate::status::corrupt_backup;
 
-const MAX_ENTRY_SIZE: u64 = 64 << 10;
+pub(crate) fn vanished_backup(info: &BackupInfo) -> String {
+    format!(
+        "backup {} has vanished from the object store: {} is missing; check the store's lifecycle \
+         rules and who may delete there",
+        info.name,
+        names::entry(info)
+    )
+}
 
 impl Archive {
-    /// Whether this cluster may delete the objects of that one.
-    pub(crate) fn owns(&self, cluster: &str) -> bool {
-        cluster == self.cluster_id() || self.image().catalog().state.adopted.contains(cluster)
-    }
-
-    /// The selected backups, the oldest first. `is_selected` sees only the name and the ids.
-    pub(crate) async fn backups(
-        &self,
-        is_selected: impl Fn(&BackupInfo) -> bool,
-    ) -> Result<Vec<Backup>> {
-        let (files, image) = (self.list(names::BACKUPS).await?, self.image());
-        let own = image.catalog().backups.iter().filter(|it| is_selected(&it.info));
-        let own = BTreeMap::from_iter(own.map(|it| (names::entry(&it.info), Backup::clone(it))));
-        let listed = files.iter().filter_map(|it| names::parse_entry(it));
-        let others = listed.filter(|it| is_selected(it) && !own.contains_key(&names::entry(it)));
-        let others = stream::iter(Vec::from_iter(others)).map(|it| self.read_entry(it));
-        let others: Vec<_> = others.buffered(self.limits.transfer_count).try_collect().await?;
-        let mut all = Vec::from_iter(others.into_iter().flatten().chain(own.into_values()));
-        all.sort_by_key(|it| (it.info.time_ms, it.info.id));
-        Ok(all)
-    }
-
-    /// A corrupt entry has only what its name says, and a problem.
-    pub(crate) async fn read_entry(&self, info: BackupInfo) -> Result<Option<Backup>> {
-        let name = names::entry(&info);
-        let decode = |bytes: bytes::Bytes| match format::decode::<Backup>(&name, &bytes)? {
-            backup if names::entry(&backup.info) == name => Ok(backup),
-            _ => Err(corrupt(&name, "describes another backup")),
-        };
-        match self.read_checked(&name, MAX_ENTRY_SIZE, decode).await {
-            Err(Fault::Corrupt(problem)) => Ok(Some(Backup {
-                info: BackupInfo { problem: Some(problem), ..info },
-                ..Backup::default()
-            })),
-            result => result,
-        }
+    /// The backups in this cluster's metadata.
+    pub(crate) fn own_backups(&self) -> Vec<Backup> {
+        self.image().catalog().backups.iter().map(|backup| Backup::clone(backup)).collect()
     }
 
     /// Finds `NAME` or `NAME@CLUSTER`. This cluster's own backup takes precedence.
     pub(crate) async fn find(&self, text: &str) -> Result<Backup> {
-        let (name, cluster) = text.split_once('@').map_or((text, None), |it| (it.0, Some(it.1)));
-        let mut found = self
-            .backups(|it| it.name == name && cluster.is_none_or(|id| id == it.cluster_id))
-            .await?;
-        if found.iter().any(|it| it.info.cluster_id == self.cluster_id()) {
-            found.retain(|it| it.info.cluster_id == self.cluster_id());
-        }
-        let reason = match found.last() {
-            Some(last) if found.iter().all(|it| it.info.cluster_id == last.info.cluster_id) => {
-                return Ok(last.clone());
-            }
-            Some(_) => {
-                let all =
-                    Vec::from_iter(found.iter().map(|it| format!("{name}@{}", it.info.cluster_id)));
-                format!(
-                    "several clusters have a backup of this name; choose one of {}",
-                    all.join(", ")
-                )
-            }
-            None => match Vec::from_iter(
-                self.backups(|_| true).await?.into_iter().rev().take(5).map(|it| it.info.name),
-            ) {
-                newest if newest.is_empty() => {
-                    "the object store has no backups; check object_store.url".into()
-                }
-                newest => format!(
-                    "there is no backup {}; the newest are {}",
-                    shown(text),
-                    newest.join(", ")
-                ),
-            },
-        };
-        Err(Fault::Rejected(reason))
+        self.find_backup(text, self.own_backups()).await
     }
 
-    pub(crate) async fn contents(&self, backup: &Backup) -> Result<Contents> {
-        match &backup.info.problem {
-            Some(problem) => Err(Fault::Corrupt(problem.clone())),
-            None => self.read_decoded(&backup.contents).await,
+    /// All backups with their known problems, the oldest first.
+    pub(crate) async fn list_backups(&self) -> Result<Vec<BackupInfo>> {
+        let files = self.list(names::BACKUPS).await?;
+        let vanished = self.vanished_from(&files).await?;
+        let mut own = self.own_backups();
+        for Backup { info, .. } in &mut own {
+            if vanished.contains(info) {
+                info.problem = Some(vanished_backup(info));
+            } else if self.image().catalog().state.corrupt_backups.contains(&info.id) {
+                info.problem = Some(corrupt_backup(info));
+            }
         }
+        Ok(self.read_entries(&files, own).await?.into_iter().map(|backup| backup.info).collect())
     }
 
-    /// Deletes a backup's entry. The next cleanup deletes the objects that nothing else needs.
+    /// This cluster's backups that another cluster could not find. One may just be being deleted.
+    pub(crate) async fn vanished_backups(&self) -> Result<Vec<BackupInfo>> {
+        self.vanished_from(&self.list(names::BACKUPS).await?).await
+    }
+
+    async fn vanished_from(&self, files: &[String]) -> Result<Vec<BackupInfo>> {
+        let mut vanished = Vec::new();
+        for Backup { info, .. } in self.own_backups() {
+            let is_suspect =
+                !files.contains(&names::entry_file(&info)) && !self.is_unfinished(&info);
+            if is_suspect && self.read_entry(info.clone()).await?.is_none() {
+                vanished.push(info);
+            }
+        }
+        vanished.retain(|info| self.image().catalog().backup(info.id).is_some());
+        Ok(vanished)
+    }
+
+    /// Whether its job has yet to write its entry.
+    pub(crate) fn is_unfinished(&self, info: &BackupInfo) -> bool {
+        let image = self.image();
+        let job = image.catalog().state.job.as_ref();
+        self.is_in_catalog(info) && job.is_some_and(|job| job.status.id == info.id)
+    }
+
+    fn is_in_catalog(&self, info: &BackupInfo) -> bool {
+        self.image().catalog().backup(info.id).is_some_and(|backup| is_same(&backup.info, info))
+    }
+
+    /// Records the state of one of this cluster's backups. Corruption begins the repairs.
+    pub(crate) async fn record_verified(&self, info: &BackupInfo, is_intact: bool) -> Result {
+        let image = self.image();
+        if !image.has_level(CLAIMS_LEVEL) || !self.is_in_catalog(info) || self.is_unfinished(info) {
+            return Ok(());
+        }
+        // In a directory that is not mounted, all objects seem to be missing.
+        self.check_store().await?;
+        self.decide(ArchiveRequest::SetVerified { backup: info.id, is_intact }).await
+    }
+
+    /// Deletes a backup's entry. Cleanup then deletes the objects that nothing else needs.
     pub(crate) async fn delete_backup(&self, info: &BackupInfo, force: bool) -> Result {
-        let (BackupInfo { name, cluster_id, id, .. }, image) = (info, self.image());
-        let rejected = |reason: String| Err(Fault::Rejected(format!("backup {name} {reason}")));
-        if !self.owns(cluster_id) {
-            return rejected(format!(
-                "belongs to cluster {cluster_id}; if that no longer exists, run `synod backup adopt` first"
-            ));
-        }
-        if let Some(job) = &image.catalog().state.job
-            && (job.status.id == *id
-                || matches!(&job.task, Task::RestoreTopic { backup, .. } if backup.info == *info))
-        {
-            return rejected(format!("is in use by the {}", job.status.title));
-        }
+        self.require(StoreAccess::Full)?;
+        let clusters = self.survey(&mut Seen::default()).await?;
         let directory = names::readers(info);
         let readers = self.list(&directory).await?;
-        if let Some(reader) = readers.iter().find(|it| !force && !self.owns(it)) {
-            return rejected(format!(
-                "has the tiered records of cluster {reader}, which was restored from it; if that \
-                 cluster no longer exists, use --force"
-            ));
+        if let Some(reason) = self.obstacle(info, &clusters, if force { &[] } else { &readers }) {
+            return Err(Fault::Rejected(format!("backup {} {reason}", info.name)));
         }
         self.delete(&names::entry(info)).await?;
-        if *cluster_id == self.cluster_id() {
-            self.decide(ArchiveRequest::DeleteBackup(*id)).await?;
-            self.expect(|| self.image().catalog().backups.iter().all(|it| it.info.id != *id))
-                .await?;
+        if info.cluster_id == self.cluster_id() {
+            self.forget_backup(info).await?;
         }
         for reader in readers {
             self.delete(&format!("{directory}/{reader}")).await?;
         }
         // Otherwise it runs after object_store.cleanup_interval.
-        drop(self.call_all::<()>(image.controller_id().as_slice(), Request::Cleanup).await);
+        drop(self.call_all::<()>(self.image().controller_id().as_slice(), Request::Cleanup).await);
         Ok(())
+    }
+
+    /// Whether a cluster has marked any backup as in use. If it has ended right after that, the
+    /// store has no other trace of it.
+    pub(crate) async fn is_reader(&self, cluster: &str) -> Result<bool> {
+        for backup in self.list(names::READERS).await? {
+            let readers = self.list(&format!("{}/{backup}", names::READERS)).await?;
+            if readers.iter().any(|reader| reader == cluster) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Removes one of this cluster's backups from the metadata.
+    pub(crate) async fn forget_backup(&self, info: &BackupInfo) -> Result {
+        // After an unsafe recovery, another backup can have the same id.
+        if self.image().catalog().backup(info.id).is_none_or(|backup| is_same(&backup.info, info)) {
+            self.decide(ArchiveRequest::DeleteBackup(info.id)).await?;
+        }
+        self.expect(|| !self.is_in_catalog(info)).await
+    }
+
+    /// Why a backup must not be deleted.
+    fn obstacle(
+        &self,
+        info: &BackupInfo,
+        clusters: &Clusters,
+        readers: &[String],
+    ) -> Option<String> {
+        let owner = info.cluster_id.as_str();
+        if !clusters.owned().contains(owner) {
+            return Some(format!(
+                "belongs to cluster {owner}; if that no longer exists, run `synod backup adopt \
+                 {owner}` first"
+            ));
+        }
+        if let Some(job) = &self.image().catalog().state.job {
+            let is_restored =
+                matches!(&job.task, Task::RestoreTopic { backup, .. } if backup.info == *info);
+            if is_restored || job.status.id == info.id {
+                return Some(format!("is in use by the {}", job.status.title));
+            }
+        }
+        let reader = readers.iter().find(|reader| clusters.is_running_elsewhere(reader))?;
+        Some(format!(
+            "has the tiered records of cluster {reader}, which was restored from it; if that \
+             cluster no longer exists, run `synod backup adopt {reader}` first, or use --force"
+        ))
     }
 }

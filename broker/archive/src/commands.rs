@@ -1,63 +1,37 @@
 //! The commands of operators, which any broker serves.
 
 use serde_json::{Value, json};
-use synod_node::config::Config;
+use synod_node::config::StoreAccess;
 use synod_node::controller::archive::ArchiveRequest;
 use synod_node::metadata::archive::Task;
-use synod_node::metadata::{MetadataImage, TopicId};
+use synod_node::metadata::{CLAIMS_LEVEL, TopicId};
 use synod_node::text::shown;
-use synod_wire::backup::{ArchiveStatus, BackupCommand, JobStatus};
+use synod_wire::backup::{BackupCommand, CleanupReport};
 
-use crate::context::{Archive, millis};
-use crate::fault::{Fault, Result};
+use crate::catalog::vanished_backup;
+use crate::cleanup;
+use crate::context::Archive;
+use crate::fault::{Fault, Result, unavailable};
 use crate::peers::Request;
-use crate::verify::verify;
-
-/// What a broker knows without a request to the store.
-pub fn status(image: &MetadataImage, config: &Config) -> ArchiveStatus {
-    let tiered = image.topics_by_id().filter_map(|topic| {
-        let archived = topic.partitions.iter().filter_map(|it| it.archived.as_ref());
-        let size = archived.filter(|it| it.is_tiered).map(|it| it.size()).reduce(|a, b| a + b)?;
-        (!topic.is_deleted()).then(|| (topic.name.to_string(), size))
-    });
-    let mut tiered = Vec::from_iter(tiered);
-    tiered.sort_unstable();
-    ArchiveStatus {
-        cluster_id: image.cluster_id().map(ToString::to_string).unwrap_or_default(),
-        url: config.object_store.url.as_deref().map(Into::into),
-        interval_ms: Some(millis(config.backup.interval)).filter(|it| *it > 0),
-        last_backup: image.catalog().backups.last().map(|it| it.info.clone()),
-        jobs: jobs(image).cloned().collect(),
-        tiered,
-    }
-}
-
-fn jobs(image: &MetadataImage) -> impl Iterator<Item = &JobStatus> {
-    let state = &image.catalog().state;
-    state.job.iter().map(|it| &it.status).chain(&state.history)
-}
+use crate::status::{jobs, status};
 
 pub(crate) async fn serve(archive: &Archive, command: BackupCommand) -> Result<Value> {
     Ok(match command {
         BackupCommand::ArchiveStatus => json!(status(&archive.image(), &archive.config)),
-        BackupCommand::ListBackups => {
-            archive.backups(|_| true).await?.iter().map(|it| json!(it.info)).collect()
+        BackupCommand::ListBackups => json!(archive.list_backups().await?),
+        BackupCommand::CheckObjectStore => {
+            check(archive).await.unwrap_or_else(|fault| vec![fault.to_string()]).into()
         }
-        BackupCommand::CheckObjectStore => check(archive)
-            .await
-            .unwrap_or_else(|it| vec![it])
-            .iter()
-            .map(Fault::to_string)
-            .collect(),
         BackupCommand::CreateBackup { name, full } => {
+            archive.require(StoreAccess::NoDelete)?;
             archive.check_store().await?;
             begin(archive, Task::Backup { name, is_full: full, is_scheduled: false }).await?
         }
-        BackupCommand::RestoreTopic { backup, topic, name } => {
+        BackupCommand::RestoreTopic { backup, topic, name, skip_corrupt: skips_corrupt } => {
             let backup = archive.find(&backup).await?;
             archive.contents(&backup).await?.topic(&topic)?;
-            begin(archive, Task::RestoreTopic { backup, topic, name, id: new_topic_id(archive) })
-                .await?
+            let id = new_topic_id(archive);
+            begin(archive, Task::RestoreTopic { backup, topic, name, id, skips_corrupt }).await?
         }
         BackupCommand::CancelArchiveJob => {
             let job = archive.image().catalog().state.job.clone();
@@ -66,30 +40,75 @@ pub(crate) async fn serve(archive: &Archive, command: BackupCommand) -> Result<V
             archive.decide(ArchiveRequest::Cancel(job.status.id)).await?;
             json!(job.status)
         }
-        BackupCommand::VerifyBackup { backup, from } => {
-            json!(verify(archive, &archive.find(&backup).await?, from).await?)
+        BackupCommand::VerifyBackup { backup, from, intact_so_far } => {
+            let backup = archive.find(&backup).await?;
+            let verified = archive.verify(&backup, from).await?;
+            let is_intact = verified.problems.is_empty();
+            let is_conclusive = !is_intact || (intact_so_far && verified.next.is_none());
+            if is_conclusive
+                && let Err(reason) = archive.record_verified(&backup.info, is_intact).await
+            {
+                tracing::warn!(%reason, "cannot record the result of a verification; repeat it");
+            }
+            json!(verified)
         }
         BackupCommand::DeleteBackup { backup, force } => {
             archive.delete_backup(&archive.find(&backup).await?.info, force).await?.into()
         }
-        BackupCommand::AdoptCluster(id) => {
-            if id == archive.cluster_id() || !archive.list("clusters").await?.contains(&id) {
-                return Err(Fault::Rejected(format!(
-                    "the object store has no other cluster with the id {}",
-                    shown(&id)
-                )));
-            }
-            archive.decide(ArchiveRequest::Adopt(id.clone())).await?;
-            archive.expect(|| archive.owns(&id)).await?.into()
+        BackupCommand::AdoptCluster(id) => adopt(archive, id).await?.into(),
+        BackupCommand::CleanObjectStore(request) => {
+            cleanup::check_version(archive)?;
+            let controller = archive.image().controller_id();
+            let controller = controller.ok_or_else(|| unavailable("there is no controller"))?;
+            json!(
+                archive.call::<Option<CleanupReport>>(controller, &Request::Clean(request)).await?
+            )
+        }
+        BackupCommand::ResumeRetention => {
+            archive.decide(ArchiveRequest::ResumeRetention).await?;
+            archive.expect(|| !archive.image().catalog().is_retention_paused()).await?.into()
         }
     })
 }
 
-async fn check(archive: &Archive) -> Result<Vec<Fault>> {
-    archive.check_store().await?;
+async fn check(archive: &Archive) -> Result<Vec<String>> {
+    if archive.access != StoreAccess::ReadOnly {
+        archive.check_store().await?;
+    }
     let marker = archive.image().catalog().state.marker.clone().unwrap_or_default();
     let checks = archive.call_all::<()>(&archive.live_brokers(), Request::Check(marker)).await;
-    Ok(checks.into_iter().filter_map(Result::err).collect())
+    let failed = checks.into_iter().filter_map(|result| Some(result.err()?.to_string()));
+    Ok(failed.chain(archive.vanished_backups().await?.iter().map(vanished_backup)).collect())
+}
+
+async fn adopt(archive: &Archive, id: String) -> Result {
+    archive.require(StoreAccess::NoDelete)?;
+    let clusters = archive.survey(&mut cleanup::seen(archive).await?).await?;
+    if id == archive.cluster_id() || !(clusters.contains(&id) || archive.is_reader(&id).await?) {
+        let id = shown(&id);
+        return Err(Fault::Rejected(format!(
+            "the object store has no other cluster with the id {id}"
+        )));
+    }
+    if let Some(heir) =
+        clusters.adopters(&id).find(|adopter| clusters.is_running_elsewhere(adopter))
+    {
+        return Err(Fault::Rejected(format!(
+            "cluster {heir} has already adopted cluster {id}, and keeps the objects that this one \
+             needs; only if {heir} no longer exists either, adopt that instead"
+        )));
+    }
+    let number = clusters.number(&id);
+    archive
+        .decide(match number {
+            0 => ArchiveRequest::Adopt(id.clone()),
+            _ => ArchiveRequest::AdoptClaims(id.clone(), number),
+        })
+        .await?;
+    if archive.image().has_level(CLAIMS_LEVEL) {
+        archive.publish_claims().await?;
+    }
+    archive.expect(|| archive.image().catalog().state.adopted.contains(&id)).await
 }
 
 fn new_topic_id(archive: &Archive) -> TopicId {
@@ -104,13 +123,14 @@ fn new_topic_id(archive: &Archive) -> TopicId {
 
 /// Returns the status of the job. A command that is repeated finds its job running.
 async fn begin(archive: &Archive, task: Task) -> Result<Value> {
-    let (image, title) = (archive.image(), task.title());
-    if let Some(job) = image.catalog().state.job.as_ref().filter(|it| it.status.title == title) {
+    let image = archive.image();
+    let title = task.title();
+    if let Some(job) = image.catalog().state.job.as_ref().filter(|job| job.status.title == title) {
         return Ok(json!(job.status));
     }
     archive.decide(ArchiveRequest::Begin(Box::new(task))).await?;
     let job =
-        || jobs(&archive.image()).find(|it| it.id >= image.end() && it.title == title).cloned();
+        || jobs(&archive.image()).find(|job| job.id >= image.end() && job.title == title).cloned();
     archive.expect(|| job().is_some()).await?;
     Ok(json!(job()))
 }

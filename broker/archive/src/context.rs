@@ -13,45 +13,22 @@ use synod_node::calls::Calls;
 use synod_node::config::Config;
 use synod_node::controller::archive::ArchiveRequest;
 use synod_node::controller::{Answer, Ask};
-use synod_node::kafka_config::StaticConfigs;
+use synod_node::kafka_config::{ConfigView, StaticConfigs};
 use synod_node::metadata::MetadataImage;
+use synod_node::metadata::archive::Extent;
 use synod_node::reply::Reply;
 use synod_node::state_log::Now;
-use tokio::sync::{Mutex, Semaphore, SemaphorePermit, mpsc, oneshot};
+use synod_wire::backup::{CleanupReport, CleanupRequest};
+use tokio::sync::{Mutex, mpsc, oneshot};
 
 use crate::fault::{Fault, Result, unavailable};
 use crate::hub::Hub;
+use crate::limits::Limits;
+use crate::objects::{Host, Objects};
 use crate::store::Store;
 
 /// How long a decided change may take to reach this broker.
 const IMAGE_TIMEOUT_MS: u64 = 5000;
-
-/// Sizes that only tests change. Transfers and cache together take at most 256 MiB.
-#[derive(Clone, Copy, Debug)]
-pub struct Limits {
-    /// Bytes of batches in a data object, unless one batch is larger.
-    pub object_size: usize,
-    /// Data objects that backups, restores and tiering have in memory together.
-    pub transfer_count: usize,
-    /// This many extents of one level get a manifest of their own.
-    pub manifest_length: usize,
-    /// Bytes of the objects that are cached for consumers.
-    pub cache_size: u64,
-    /// Time between two checks for work, and before a retry.
-    pub period_ms: u64,
-}
-
-impl Default for Limits {
-    fn default() -> Limits {
-        Limits {
-            object_size: 4 << 20,
-            transfer_count: 16,
-            manifest_length: 128,
-            cache_size: 96 << 20,
-            period_ms: 1000,
-        }
-    }
-}
 
 /// What the archive needs of its broker.
 #[expect(missing_docs, missing_debug_implementations)]
@@ -70,33 +47,72 @@ pub struct Parts {
 pub(crate) type Task<T = ()> = LocalBoxFuture<'static, T>;
 
 pub(crate) struct Archive {
-    parts: Parts,
+    objects: Objects,
+    pub(crate) calls: Calls,
+    pub(crate) config: Arc<Config>,
+    statics: Arc<StaticConfigs>,
     tasks: mpsc::UnboundedSender<Task>,
-    counter: Cell<u64>,
-    transfers: Semaphore,
-    /// When the rate limits allow the next upload and the next download, in microseconds.
-    pub(crate) throttles: [Cell<u64>; 2],
     /// Held while a marker is made.
     pub(crate) marking: Mutex<()>,
     /// The step that is running for each partition.
     pub(crate) steps: RefCell<BTreeMap<PartitionKey, Shared<Task<Result>>>>,
+    pub(crate) oldest: RefCell<BTreeMap<PartitionKey, Oldest>>,
     pub(crate) is_cleanup_due: Cell<bool>,
+    /// The newest first.
+    pub(crate) requested_cleanups: RefCell<Vec<RequestedCleanup>>,
     /// When the next upload may read from the device.
     pub(crate) cold_read_due_ms: tokio::sync::Mutex<u64>,
 }
 
-impl std::ops::Deref for Archive {
-    type Target = Parts;
+/// The first data object of a tiered partition, so that checking its retention needs no request.
+pub(crate) struct Oldest {
+    pub(crate) root: Extent,
+    pub(crate) extent: Extent,
+    pub(crate) later_size: u64,
+}
 
-    fn deref(&self) -> &Parts {
-        &self.parts
+/// A pass that an operator has requested.
+pub(crate) struct RequestedCleanup {
+    pub(crate) request: CleanupRequest,
+    pub(crate) result: Option<Result<CleanupReport>>,
+}
+
+impl std::ops::Deref for Archive {
+    type Target = Objects;
+
+    fn deref(&self) -> &Objects {
+        &self.objects
+    }
+}
+
+struct Broker {
+    calls: Calls,
+    statics: Arc<StaticConfigs>,
+    clock: Box<dyn Fn() -> Now + Send>,
+}
+
+impl Host for Broker {
+    fn now(&self) -> Now {
+        (self.clock)()
+    }
+
+    fn sleep(&self, ms: u64) -> Task {
+        let timer = request(|reply| _ = self.calls.after(ms, || reply.send(())));
+        Box::pin(async { drop(timer.await) })
+    }
+
+    fn rate(&self, setting: &str) -> u64 {
+        let image = self.calls.image();
+        let view =
+            ConfigView { image: &image, statics: &self.statics, broker: self.calls.broker() };
+        view.changeable_number(setting)
     }
 }
 
 /// Makes a request at once, and returns the future of its response.
 pub(crate) fn request<T: Send + 'static>(send: impl FnOnce(Reply<T>)) -> Task<Result<T>> {
     let (sender, response) = oneshot::channel();
-    send(Reply::new(|it| drop(sender.send(it))));
+    send(Reply::new(|response| drop(sender.send(response))));
     Box::pin(async {
         response.await.map_err(|_| unavailable("the replica or its broker has stopped"))
     })
@@ -119,18 +135,20 @@ pub(crate) fn millis(duration: Duration) -> u64 {
 
 impl Archive {
     pub(crate) fn new(parts: Parts, tasks: mpsc::UnboundedSender<Task>) -> Rc<Archive> {
-        let transfers = Semaphore::new(parts.limits.transfer_count);
-        let (counter, throttles, marking, steps, is_cleanup_due) = Default::default();
+        let Parts { hub, calls, store, config, statics, clock, random, limits } = parts;
+        let host = Box::new(Broker { calls: calls.clone(), statics: statics.clone(), clock });
         Rc::new(Archive {
-            cold_read_due_ms: 0.into(),
-            parts,
+            objects: Objects::new(store, host, hub, config.object_store.access, limits, random),
+            calls,
+            config,
+            statics,
             tasks,
-            counter,
-            transfers,
-            throttles,
-            marking,
-            steps,
-            is_cleanup_due,
+            marking: Mutex::default(),
+            steps: RefCell::default(),
+            oldest: RefCell::default(),
+            is_cleanup_due: Cell::default(),
+            requested_cleanups: RefCell::default(),
+            cold_read_due_ms: Mutex::default(),
         })
     }
 
@@ -138,8 +156,8 @@ impl Archive {
         drop(self.tasks.send(Box::pin(task)));
     }
 
-    pub(crate) fn now(&self) -> Now {
-        (self.clock)()
+    pub(crate) fn configs<'a>(&'a self, image: &'a MetadataImage) -> ConfigView<'a> {
+        ConfigView { image, statics: &self.statics, broker: self.calls.broker() }
     }
 
     pub(crate) fn image(&self) -> Arc<MetadataImage> {
@@ -152,31 +170,11 @@ impl Archive {
 
     /// The round in which this broker is the controller, if it is.
     pub(crate) fn controller_round(&self) -> Option<u32> {
-        let (image, own) = (self.image(), self.calls.broker());
+        let image = self.image();
+        let own = self.calls.broker();
         let is_registered =
-            image.broker(own).is_some_and(|it| it.incarnation == self.calls.incarnation());
+            image.broker(own).is_some_and(|broker| broker.incarnation == self.calls.incarnation());
         image.controller_round().filter(|_| image.controller_id() == Some(own) && is_registered)
-    }
-
-    /// An ascending number.
-    pub(crate) fn next_number(&self) -> u64 {
-        self.counter.replace(self.counter.get() + 1) + 1
-    }
-
-    /// Reserves the memory for one data object. Waiters are served in order.
-    pub(crate) async fn transfer(&self) -> Result<SemaphorePermit<'_>> {
-        self.transfers.acquire().await.map_err(unavailable)
-    }
-
-    /// A time of 0 waits for the next tick or the next image.
-    pub(crate) async fn sleep(&self, ms: u64) {
-        drop(request(|reply| _ = self.calls.after(ms, || reply.send(()))).await);
-    }
-
-    pub(crate) async fn until(&self, condition: impl Fn() -> bool) {
-        while !condition() {
-            self.sleep(0).await;
-        }
     }
 
     /// Waits until this broker sees something that is decided, or soon will be.
@@ -195,8 +193,8 @@ impl Archive {
     }
 
     /// Has the controller decide a request.
-    pub(crate) async fn decide(&self, it: ArchiveRequest) -> Result {
-        match request(|reply| self.calls.ask(Ask::Archive(it), reply)).await? {
+    pub(crate) async fn decide(&self, change: ArchiveRequest) -> Result {
+        match request(|reply| self.calls.ask(Ask::Archive(change), reply)).await? {
             Ok(Answer::Done(result)) => result.map_err(|error| Fault::Rejected(error.message)),
             _ => Err(unavailable("the controller has not responded")),
         }

@@ -13,7 +13,7 @@ pub enum Fault {
     /// An object is missing, corrupt or in an unknown format.
     #[error("{0}")]
     Corrupt(String),
-    /// A log no longer has the records of a backup's cut.
+    /// A log no longer has the records of a backup's cut, or has no leader that can upload them.
     #[error("{0}")]
     Outdated(String),
     /// The request is invalid.
@@ -39,4 +39,12 @@ pub(crate) fn unavailable(cause: impl ToString) -> Fault {
 
 pub(crate) fn corrupt(object: &str, cause: impl std::fmt::Display) -> Fault {
     Fault::Corrupt(format!("object {object} {cause}"))
+}
+
+/// Separates a corrupt object, which the caller deals with, from the faults that end its work.
+pub(crate) fn split_corrupt<T>(result: Result<T>) -> Result<std::result::Result<T, String>> {
+    match result {
+        Err(Fault::Corrupt(problem)) => Ok(Err(problem)),
+        other => other.map(Ok),
+    }
 }

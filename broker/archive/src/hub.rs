@@ -72,7 +72,8 @@ impl Hub {
     }
 
     pub(crate) fn serve(&self, request: &Bytes, reply: Reply<Bytes>) {
-        let encode = |it: Result<Bytes>| postcard::to_allocvec(&it).unwrap_or_default().into();
+        let encode =
+            |response: Result<Bytes>| postcard::to_allocvec(&response).unwrap_or_default().into();
         self.send(reply.map(encode), |reply| {
             Event::Peer(request.slice(size_of_val(&KIND)..), reply)
         });

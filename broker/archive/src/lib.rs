@@ -6,12 +6,14 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `commands`, `verify` | what operators request |
-//! | `jobs`, `cleanup` | the work of the controller's broker |
+//! | `commands`, `status`, `inspect` | what operators request, with and without a cluster |
+//! | `jobs`, `scrub`, `cleanup` | the work of the controller's broker |
 //! | `peers` | its requests to the other brokers |
 //! | `leader` | the uploads and downloads of a partition's leader |
 //! | `cache` | reads by consumers |
-//! | `catalog`, `manifest`, `objects` | backups, lists of objects and single objects in the store |
+//! | `catalog`, `sharing` | this cluster's backups, and the other clusters in the store |
+//! | `verify`, `rebuild` | finding corrupt objects, and replacing lost manifests |
+//! | `entries`, `manifest`, `objects` | backups, lists of objects and single objects in the store |
 //! | `format` | names and encodings |
 
 mod cache;
@@ -19,21 +21,34 @@ mod catalog;
 mod cleanup;
 mod commands;
 mod context;
+mod entries;
 mod fault;
 pub mod format;
 mod hub;
+mod inspect;
 mod jobs;
 mod leader;
+mod limits;
 mod manifest;
 mod objects;
 mod peers;
+mod rebuild;
+mod scrub;
 mod service;
+mod sharing;
+mod status;
 mod store;
+#[cfg(test)]
+mod testing;
+mod throttle;
 mod verify;
 
-pub use commands::status;
-pub use context::{Limits, Parts};
+pub use context::Parts;
 pub use fault::Fault;
 pub use hub::{Hub, Stats};
+pub use inspect::inspect;
+pub use limits::Limits;
+pub use objects::Host;
 pub use service::run;
+pub use status::status;
 pub use store::{Store, StoreResult};

@@ -1,14 +1,18 @@
 //! Requests to other brokers, and the check that all of them use the same store.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use futures_util::future::join_all;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use synod_node::calls::{PauseId, Target};
+use synod_node::config::StoreAccess;
 use synod_node::controller::archive::ArchiveRequest;
 use synod_node::metadata::archive::ObjectRef;
 use synod_node::metadata::{BrokerId, TopicId};
 use synod_node::partition::Position;
+use synod_wire::backup::CleanupRequest;
 
 use crate::context::{Archive, request};
 use crate::fault::{Fault, Result, unavailable};
@@ -32,7 +36,14 @@ pub(crate) enum Request {
     Save(TopicId, u32, Position),
     /// Restores a partition. Returns [`Progress`].
     Load(TopicId, u32, Box<Restoration>),
+    /// Makes a cleanup due.
     Cleanup,
+    /// As `Save`, without the records that were deleted or compacted since the cut.
+    SaveRemaining(TopicId, u32, Position),
+    /// As `Load`, without these offsets.
+    LoadSkipping(TopicId, u32, Box<Restoration>, Vec<Range<u64>>),
+    /// Runs a cleanup. Returns its report, or `None` if the request must be repeated.
+    Clean(CleanupRequest),
 }
 
 pub(crate) type Positions = Vec<([u8; 16], u32, Position)>;
@@ -62,41 +73,49 @@ impl Archive {
     pub(crate) async fn call<T: DeserializeOwned>(
         &self,
         broker: BrokerId,
-        it: &Request,
+        call: &Request,
     ) -> Result<T> {
         let body =
-            postcard::to_extend(it, KIND.to_be_bytes().to_vec()).map_err(unavailable)?.into();
+            postcard::to_extend(call, KIND.to_be_bytes().to_vec()).map_err(unavailable)?.into();
         let target = Target { broker, partition: None, timeout_ms: self.timeout_ms(), grace_ms: 0 };
-        let response = request(|reply| match broker == self.calls.broker() {
-            true => self.hub.serve(&body, reply.map(Ok)),
-            false => self.calls.exchange(target, body, reply),
+        let response = request(|reply| {
+            if broker == self.calls.broker() {
+                self.hub.serve(&body, reply.map(Ok))
+            } else {
+                self.calls.exchange(target, body, reply)
+            }
         });
         let response: Option<Result<Bytes>> =
-            response.await?.ok().and_then(|it| postcard::from_bytes(&it).ok());
+            response.await?.ok().and_then(|bytes| postcard::from_bytes(&bytes).ok());
         let response = response.unwrap_or_else(|| Err(unavailable("no response")));
-        postcard::from_bytes(&response.map_err(|it| it.of(format_args!("broker {broker}")))?)
+        postcard::from_bytes(&response.map_err(|fault| fault.of(format_args!("broker {broker}")))?)
             .map_err(unavailable)
     }
 
     pub(crate) fn live_brokers(&self) -> Vec<BrokerId> {
-        self.image().brokers().filter(|it| !it.lost).map(|it| it.id).collect()
+        self.image().brokers().filter(|broker| !broker.lost).map(|broker| broker.id).collect()
     }
 
     pub(crate) async fn call_all<T: DeserializeOwned>(
         &self,
         brokers: &[BrokerId],
-        it: Request,
+        request: Request,
     ) -> Vec<Result<T>> {
-        join_all(brokers.iter().map(|broker| self.call(*broker, &it))).await
+        join_all(brokers.iter().map(|broker| self.call(*broker, &request))).await
     }
 
     pub(crate) async fn put_marker(&self) -> Result<ObjectRef> {
+        // A broker that has just started may not have read the cluster's id yet.
+        self.expect(|| self.image().cluster_id().is_some()).await?;
         let cluster = self.cluster_id();
         self.put(&names::directory(&cluster, "markers/"), vec![format::encode(&cluster)]).await
     }
 
     /// Serves [`Request::Check`].
     pub(crate) async fn check_access(&self, marker: &ObjectRef) -> Result {
+        if self.access == StoreAccess::ReadOnly {
+            return self.list(names::BACKUPS).await.map(drop);
+        }
         self.get(marker).await.map_err(|fault| match fault {
             Fault::Corrupt(_) => unavailable(
                 "it does not see the objects of another broker; object_store.url must name the \
@@ -105,7 +124,18 @@ impl Archive {
             fault => fault,
         })?;
         self.list(&names::directory(&self.cluster_id(), "markers")).await?;
-        self.delete(&self.put_marker().await?.name).await
+        self.discard_marker(&self.put_marker().await?).await
+    }
+
+    async fn discard_marker(&self, marker: &ObjectRef) -> Result {
+        if self.access != StoreAccess::Full {
+            return Ok(());
+        }
+        self.delete(&marker.name).await.map_err(|fault| {
+            unavailable(format!(
+                "{fault}; if the keys must not delete, set object_store.access to no-delete"
+            ))
+        })
     }
 
     /// Checks that the store is the one that the cluster has used so far, and not, for example, the
@@ -137,6 +167,6 @@ impl Archive {
             },
             Err(fault) => fault,
         };
-        self.delete(&new.name).await.and(Err(fault))
+        self.discard_marker(&new).await.and(Err(fault))
     }
 }

@@ -4,13 +4,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::future::{LocalBoxFuture, join4};
+use futures_util::future::{LocalBoxFuture, join5};
 use futures_util::{StreamExt, stream};
 use serde::Serialize;
 use synod_node::metadata::archive::Extent;
 use tokio::sync::mpsc;
 
-use crate::cache::{Cache, Object};
+use crate::cache::{Cache, Downloaded};
 use crate::cleanup;
 use crate::commands;
 use crate::context::{Archive, Parts};
@@ -18,14 +18,16 @@ use crate::fault::{Result, unavailable};
 use crate::hub::Event;
 use crate::jobs;
 use crate::jobs::cut;
-use crate::leader::{Leader, Tiering};
+use crate::leader::{Leader, Scope, Tiering};
 use crate::peers::Request;
+use crate::scrub;
 
 /// Connects the archive to a broker whose shards have not started. The result makes the future, on
 /// the thread that polls it. The future runs until it is dropped.
 pub fn run(parts: Parts) -> impl FnOnce() -> LocalBoxFuture<'static, ()> + Send {
     let (sender, events) = mpsc::unbounded_channel();
-    let cache = Arc::new(Cache::new(parts.limits.cache_size, sender.clone()));
+    let cache =
+        Arc::new(Cache::new(parts.limits.cache_size, parts.limits.object_size, sender.clone()));
     parts.calls.directory().remote.get_or_init(|| cache.clone());
     parts.hub.events.get_or_init(|| sender);
     move || start(parts, cache, events)
@@ -52,7 +54,14 @@ fn start(
                 archive.hub.stats().cache_size = cache.end_period();
             }
         };
-        join4(dispatch, periodic, jobs::run(&archive), cleanup::run(&archive)).await;
+        join5(
+            dispatch,
+            periodic,
+            jobs::run(&archive),
+            scrub::run(&archive),
+            cleanup::run(&archive),
+        )
+        .await;
     });
     Box::pin(stream::poll_fn(move |cx| tasks.poll_recv(cx)).for_each_concurrent(None, |task| task))
 }
@@ -81,12 +90,19 @@ async fn serve_peer(archive: &Rc<Archive>, request: &[u8]) -> Result<Bytes> {
         Request::Check(marker) => encode(archive.check_access(&marker).await),
         Request::Pause(id) => encode(cut::pause(archive, id).await),
         Request::Unpause(id) => encode(cut::unpause(archive, id).await),
-        Request::Save(topic, index, it) => {
-            encode(Leader::of(archive, topic.partition(index))?.save(it).await)
+        Request::Save(topic, index, cut) => {
+            encode(Leader::of(archive, topic.partition(index))?.save(cut, Scope::All).await)
         }
-        Request::Load(topic, index, it) => {
-            encode(Leader::of(archive, topic.partition(index))?.load(*it).await)
+        Request::SaveRemaining(topic, index, cut) => {
+            encode(Leader::of(archive, topic.partition(index))?.save(cut, Scope::Remaining).await)
         }
+        Request::Load(topic, index, restoration) => encode(
+            Leader::of(archive, topic.partition(index))?.load(*restoration, Vec::new()).await,
+        ),
+        Request::LoadSkipping(topic, index, restoration, skipped) => {
+            encode(Leader::of(archive, topic.partition(index))?.load(*restoration, skipped).await)
+        }
+        Request::Clean(request) => encode(cleanup::request(archive, request).await),
         Request::Cleanup => {
             archive.is_cleanup_due.set(true);
             encode(Ok(()))
@@ -95,16 +111,21 @@ async fn serve_peer(archive: &Rc<Archive>, request: &[u8]) -> Result<Bytes> {
 }
 
 async fn download(archive: &Archive, cache: &Cache, extent: &Extent) {
-    let object = match extent.level {
-        0 => archive.read_data(extent).await.map(|it| Object::Data(it.into())),
-        _ => archive.read_manifest(extent).await.map(|it| Object::Manifest(it.into())),
+    let result = match cache.part(extent) {
+        Some(part) => {
+            let verify = |bytes| part.verify(extent, bytes).map(Downloaded::Part);
+            archive.read_range(&extent.object, part.positions.clone(), verify).await
+        }
+        None => archive.read_manifest(extent).await.map(Downloaded::Manifest),
     };
-    if let Err(reason) = &object {
+    if let Err(reason) = &result {
         archive.hub.stats().error_count += 1;
+        // If it is a root, the leader reads it again, and rebuilds it if necessary.
+        archive.oldest.borrow_mut().retain(|_, oldest| oldest.root.object != extent.object);
         tracing::warn!(
             %reason, start = extent.start, end = extent.end,
             "cannot read tiered records; their consumers wait and retry"
         );
     }
-    cache.handle_downloaded(&extent.object.name, object.map_err(|it| it.to_string().into()));
+    cache.handle_downloaded(extent, result);
 }

@@ -44,7 +44,7 @@ impl Lag {
         }
         let records = self.source_end.map_or(0, |(source_end, _)| source_end.saturating_sub(end));
         let offset_size =
-            view.log().size() as f64 / end.saturating_sub(view.log().start()).max(1) as f64;
+            view.reader().size() as f64 / end.saturating_sub(view.start()).max(1) as f64;
         let (began_ms, records_then) = *self.window.get_or_insert((now.mono_ms, records));
         if now.mono_ms >= began_ms + WINDOW_MS {
             let seconds = (now.mono_ms - began_ms) as f64 / 1000.0;

@@ -42,7 +42,7 @@ fn describe_topic(
             return status.partition(topic.id.partition(index)).cloned().unwrap_or_default();
         };
         MirroredPartitionStatus {
-            end: Some(seal.copied_end),
+            end: known.common_end(),
             source_end: seal.source.map(|(_, end)| end),
             synced_ms: Some(known.synced_ms).filter(|it| *it > 0),
             aborted_count: seal.end.map_or(0, |end| end - seal.copied_end),

@@ -4,10 +4,11 @@ use crate::calls::{Append, AppendAccepted, Route, Trim};
 use crate::deduplication::AppendOnce;
 use crate::groups::CopyOffsets;
 use crate::groups::partition_state::{
-    CopyState, PeekState, ReadOffsets, ReadState, ReadTopics, WriteState,
+    CopyState, DropStates, PeekState, ReadOffsets, ReadPositions, ReadState, ReadTopics, ReadUse,
+    WritePages, WriteState,
 };
 use crate::kv::Forwarder;
-use crate::queues::{Receive, Resume, Update, Watch};
+use crate::queues::{FindTime, Receive, ReceiveRuns, Resume, Update, Watch};
 use crate::schedule::CountPending;
 use crate::transactions::{serve_verification, write_markers};
 
@@ -22,9 +23,13 @@ pub fn routes(kv: &Forwarder) -> Vec<Route> {
         // The states of share partitions and schedules.
         Route::of::<ReadState>(),
         Route::of::<WriteState>(),
+        Route::of::<WritePages>(),
         Route::of::<PeekState>(),
         Route::of::<ReadOffsets>(),
         Route::of::<ReadTopics>(),
+        Route::of::<ReadPositions>(),
+        Route::of::<ReadUse>(),
+        Route::of::<DropStates>(),
         Route::of::<Resume>(),
         Route::of::<CopyOffsets>(),
         Route::of::<CopyState>(),
@@ -32,6 +37,8 @@ pub fn routes(kv: &Forwarder) -> Vec<Route> {
         Route::of::<AppendAccepted>(),
         Route::of::<AppendOnce>(),
         Route::of::<Receive>(),
+        Route::of::<ReceiveRuns>(),
+        Route::of::<FindTime>(),
         Route::of::<Watch>(),
         Route::of::<Update>(),
         Route::of::<Trim>(),

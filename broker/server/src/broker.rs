@@ -26,6 +26,7 @@ use synod_node::routes::routes;
 use synod_node::security::Quota;
 use synod_node::shard::{ShardRequest, shard_of};
 use synod_paxos::NodeId;
+use synod_registry::Validator;
 use synod_wire::health::{MajorityLost, MetadataFault};
 use tokio::sync::watch;
 
@@ -38,6 +39,7 @@ use crate::handles::shard::ShardHandle;
 use crate::health::faults::Condition;
 use crate::health::isr::{IsrReports, OutOfSync};
 use crate::health::lost_brokers::Absences;
+use crate::health::tiered_topics::TieredTopics;
 use crate::health::under_replicated::Behind;
 use crate::health::watchdog::Watchdog;
 use crate::limits::MIN_WINDOW_SIZE;
@@ -49,6 +51,7 @@ use crate::net::UnauthenticatedConnections;
 use crate::open_connections::OpenConnections;
 use crate::peers::transport::PeerTransport;
 use crate::peers::{Contacts, ControlLinks, PresenceReader};
+use crate::recent_workers::RecentWorkers;
 use crate::redirects::Redirects;
 use crate::security::throttles::Throttles;
 use crate::share_sessions::ShareSessions;
@@ -66,8 +69,12 @@ pub(crate) struct Broker {
     kv: Forwarder,
     mirrors: Arc<Hub>,
     archive: Arc<synod_archive::Hub>,
+    registry_hub: Arc<synod_registry::Hub>,
+    registry: synod_registry::Client,
+    schema_validator: Validator,
     sessions: Sessions,
     share_sessions: ShareSessions,
+    recent_workers: RecentWorkers,
     unauthenticated: UnauthenticatedConnections,
     throttles: Throttles,
     group_counters: Arc<GroupCounters>,
@@ -85,6 +92,7 @@ pub(crate) struct Broker {
     /// What each shard last told to be wrong.
     faults: Box<[Mutex<ReplicaFaults>]>,
     behind: Behind,
+    tiered_topics: TieredTopics,
     watchdog: Watchdog,
     out_of_sync: Mutex<OutOfSync>,
     stopping: watch::Sender<bool>,
@@ -122,6 +130,8 @@ impl Broker {
         let (directory, kv) = (Arc::<Directory>::default(), Forwarder::default());
         let mirrors = Arc::<Hub>::default();
         let archive = Arc::<synod_archive::Hub>::default();
+        let registry_hub = Arc::<synod_registry::Hub>::default();
+        let of_hubs = [mirrors.route(), archive.route()].into_iter().chain(registry_hub.routes());
         let transport =
             PeerTransport { links: parts.call_links.clone(), image: parts.image.clone() };
         let calls = Calls::new(CallsParts {
@@ -130,11 +140,15 @@ impl Broker {
             shard_count: parts.shards.len(),
             config: parts.config.clone(),
             directory: directory.clone(),
-            routes: routes(&kv).into_iter().chain([mirrors.route(), archive.route()]).collect(),
+            routes: routes(&kv).into_iter().chain(of_hubs).collect(),
             transport: Box::new(transport),
         });
         let state_budgets = Budgets::new(&parts.config.memory);
+        let registry = synod_registry::Client::new(calls.clone(), registry_hub.clone());
         Broker {
+            schema_validator: Validator::new(&registry),
+            registry,
+            registry_hub,
             unauthenticated: UnauthenticatedConnections::new(
                 crate::limits::UNAUTHENTICATED_CLIENTS,
                 limits.authentication_timeout,
@@ -162,10 +176,12 @@ impl Broker {
             internal_topics: tokio::sync::Mutex::default(),
             connections: AtomicU64::new(0),
             open_connections: OpenConnections::default(),
+            recent_workers: RecentWorkers::default(),
             redirects: Redirects::default(),
             timeline: Timeline::default(),
             faults,
             behind: Behind::default(),
+            tiered_topics: TieredTopics::default(),
             out_of_sync: Mutex::default(),
             stopping: watch::Sender::new(false),
         }
@@ -216,6 +232,10 @@ impl Broker {
     /// The clients that are in their handshakes.
     pub(crate) fn unauthenticated(&self) -> &UnauthenticatedConnections {
         &self.unauthenticated
+    }
+
+    pub(crate) fn recent_workers(&self) -> &RecentWorkers {
+        &self.recent_workers
     }
 
     pub(crate) fn throttles(&self) -> &Throttles {
@@ -296,6 +316,19 @@ impl Broker {
 
     pub(crate) fn archive(&self) -> &Arc<synod_archive::Hub> {
         &self.archive
+    }
+
+    /// Requests to the schema registry, wherever it is led.
+    pub(crate) fn registry(&self) -> &synod_registry::Client {
+        &self.registry
+    }
+
+    pub(crate) fn registry_hub(&self) -> &Arc<synod_registry::Hub> {
+        &self.registry_hub
+    }
+
+    pub(crate) fn schema_validator(&self) -> &Validator {
+        &self.schema_validator
     }
 
     pub(crate) fn controller(&self) -> &ControllerHandle {
@@ -507,7 +540,14 @@ impl Broker {
         if is_stale && self.is_registered(&image) && self.majority_lost().is_none() {
             return Some(MetadataFault::Stale);
         }
-        awaits_vote(&image, &self.membership(), self.id()).then_some(MetadataFault::NotVoting)
+        if awaits_vote(&image, &self.membership(), self.id()) {
+            return Some(MetadataFault::NotVoting);
+        }
+        self.lacks_object_store(&image).then_some(MetadataFault::NoObjectStore)
+    }
+
+    pub(crate) fn lacks_object_store(&self, image: &MetadataImage) -> bool {
+        self.config().object_store.url.is_none() && self.tiered_topics.exist(image)
     }
 
     /// Whether another broker was refused last because its data directory is an older copy.

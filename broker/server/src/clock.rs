@@ -1,7 +1,7 @@
 //! The system clock, and the process's [`Clock`], which checks it.
 
-use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
+use std::sync::{LazyLock, Mutex, OnceLock, PoisonError};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use synod_node::clock::{Clock, DRIFT_MS, PeerClocks};
@@ -16,6 +16,14 @@ static CLOCK: LazyLock<Mutex<Clock>> =
 /// System time minus monotonic time while the system clock is beyond doubt. Readings that match it
 /// need no lock.
 static TRUSTED_OFFSET_MS: AtomicI64 = AtomicI64::new(i64::MIN);
+
+pub(crate) static DELAY_SWITCH: OnceLock<AtomicBool> = OnceLock::new();
+
+/// Gives the broker that this process is about to run a switch. While that is on, all scheduled
+/// records are due. It is only for a cluster that is thrown away.
+pub fn add_delay_switch() -> &'static AtomicBool {
+    DELAY_SWITCH.get_or_init(AtomicBool::default)
+}
 
 /// Unix milliseconds by the system clock, which may be wrong: never for anything that is stored.
 pub(crate) fn unix_time_ms() -> i64 {

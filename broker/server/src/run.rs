@@ -7,6 +7,7 @@ mod drain;
 mod entry;
 mod error;
 mod hand_over;
+mod inspect_store;
 mod isolation;
 mod isr_report;
 mod lags;
@@ -35,8 +36,9 @@ use std::sync::Arc;
 use entry::Entry;
 pub use error::ServeError;
 use futures_util::future::{BoxFuture, Fuse, FutureExt, join_all};
+pub use inspect_store::inspect_store;
 use lags::{LagMonitor, Lags};
-use listeners::{Bound, endpoints};
+use listeners::{Bound, ServicePorts, endpoints};
 pub use mirrors::MirrorHost;
 use new_users::NewUsers;
 use observe::Observer;
@@ -63,7 +65,8 @@ use tokio::spawn;
 use tokio::sync::{mpsc, watch};
 
 use crate::broker::{Broker, BrokerParts};
-use crate::clients::{ConnectionSlots, accept_loop};
+use crate::clients::accept_loop;
+use crate::connection_slots::ConnectionSlots;
 use crate::gateway::{Gateway, Service};
 use crate::handles::controller::ControllerHandle;
 use crate::handles::image::ImagePublisher;
@@ -76,6 +79,7 @@ use crate::limits::{
 use crate::node_identity::sole_membership;
 use crate::output::Stream;
 use crate::peers::{ControlLinks, Inbound, Peers, Received};
+use crate::registry;
 
 /// The line of Kafka's log that Testcontainers waits for.
 const KAFKA_READY: &str = "Transitioning from RECOVERY to RUNNING\n";
@@ -121,13 +125,13 @@ async fn serve(config: Config, program: Program) -> Result<(), ServeError> {
     };
     let new_users = NewUsers::read(&entry.config.data_dir).map_err(ServeError::Security)?;
     let (kafka, waits) = (entry.listeners.kafka.clone(), entry.waits());
-    let (kv, sqs) = (entry.listeners.kv.clone(), entry.listeners.sqs.clone());
+    let services = entry.listeners.services();
     let joined = tokio::select! {
         joined = entry.join_cluster() => joined,
-        () = turn_away(waits, kafka.iter().chain(&kv).chain(&sqs)) => return Ok(()),
+        () = turn_away(waits, kafka.iter().chain(services.all())) => return Ok(()),
         () = stop.received() => return Ok(()),
     };
-    drop((kv, sqs));
+    drop(services);
     let (peers, starts) = (entry.peers.clone(), entry.claimed.starts().clone());
     let (path, config) = (entry.claimed.path().to_owned(), entry.config.clone());
     let served = tokio::select! {
@@ -157,8 +161,8 @@ async fn take_part(
     program: Program,
 ) -> Result<(), ServeError> {
     let kafka = entry.listeners.kafka.clone();
-    let (kv, sqs) = (entry.listeners.kv.clone(), entry.listeners.sqs.clone());
-    let mut turning_away = Box::pin(turn_away(entry.waits(), kafka.iter().chain(&kv).chain(&sqs)));
+    let services = entry.listeners.services();
+    let mut turning_away = Box::pin(turn_away(entry.waits(), kafka.iter().chain(services.all())));
     timekeeping::resume(&entry.config.data_dir);
     let server = Server::start(entry)?;
     watchdog::start(&server.broker);
@@ -182,21 +186,8 @@ async fn take_part(
     drop(turning_away);
     let slots = server.accept(&kafka)?;
     let gateway = Gateway::new(server.broker.clone(), kafka[0].listener.clone());
-    let (mut ports, mut named) = (Vec::new(), String::new());
-    if let Some(bound) = kv {
-        let (broker, listener, slots) =
-            (server.broker.clone(), bound.listener.clone(), slots.clone());
-        let serve =
-            async |socket, stop| kv::Port::new(broker, listener, stop).serve(socket, slots).await;
-        named += &format!(" kv={}", bound.address);
-        ports.push(PortThread::start("kv", bound, serve).await.map_err(ServeError::Thread)?);
-    }
-    if let Some(bound) = sqs {
-        let port = gateway.port(bound.listener.clone(), (program.sqs)(server.broker.config()));
-        let serve = async |socket, stop| port.serve(socket, slots, stop).await;
-        named += &format!(" sqs={}", bound.address);
-        ports.push(PortThread::start("sqs", bound, serve).await.map_err(ServeError::Thread)?);
-    }
+    let started = server.start_services(services, &kafka, slots, (&gateway, program));
+    let (ports, named) = started.await.map_err(ServeError::Thread)?;
     let addresses: Vec<_> = kafka.iter().map(|bound| bound.address).collect();
     let images = server.broker.image_reader().clone();
     let image = Box::new(move || images.image());
@@ -216,7 +207,10 @@ async fn take_part(
     spawn(isolation::redirect_clients(server.broker.clone()));
     spawn(report::report(server.broker.clone()));
     server.say_ready(&kafka, &named);
-    stop.received().await;
+    tokio::select! {
+        () = stop.received() => {}
+        () = Box::pin(gateway.maintain()) => {}
+    }
     tokio::join!(gateway.stop(), join_all(ports.into_iter().map(PortThread::stop)));
     server.stop().await;
     Ok(())
@@ -422,6 +416,43 @@ impl Server {
             spawn(accept_loop(bound.socket()?, listener, slots.clone(), shards.clone(), broker));
         }
         Ok(slots)
+    }
+
+    /// Returns their threads, and their addresses for the line that says that the broker is ready.
+    async fn start_services(
+        &self,
+        ServicePorts { kv, sqs, registry }: ServicePorts,
+        kafka: &[Bound],
+        slots: ConnectionSlots,
+        (gateway, program): (&Gateway, Program),
+    ) -> std::io::Result<(Vec<PortThread>, String)> {
+        let mut threads = Vec::new();
+        let mut named = String::new();
+        if let Some(bound) = kv {
+            let (broker, listener, slots) =
+                (self.broker.clone(), bound.listener.clone(), slots.clone());
+            let serve = async |socket, stop| {
+                kv::Port::new(broker, listener, stop).serve(socket, slots).await
+            };
+            named += &format!(" kv={}", bound.address);
+            threads.push(PortThread::start("kv", bound, serve).await?);
+        }
+        if let Some(bound) = sqs {
+            let service = (program.sqs)(self.broker.config());
+            let port = gateway.port(bound.listener.clone(), service, self.health.clone());
+            let slots = slots.clone();
+            let serve = async |socket, stop| port.serve(socket, slots, stop).await;
+            named += &format!(" sqs={}", bound.address);
+            threads.push(PortThread::start("sqs", bound, serve).await?);
+        }
+        if let Some(bound) = registry {
+            let kafka = Vec::from_iter(kafka.iter().map(|bound| bound.listener.clone()));
+            let port = registry::Port::new(self.broker.clone(), bound.listener.clone(), &kafka);
+            let serve = async |socket, stop| port.serve(socket, slots, stop).await;
+            named += &format!(" registry={}", bound.address);
+            threads.push(PortThread::start("registry", bound, serve).await?);
+        }
+        Ok((threads, named))
     }
 
     fn say_ready(&self, kafka: &[Bound], other_ports: &str) {

@@ -80,6 +80,8 @@ pub(crate) enum Event {
     ReadKeys(usize),
     /// The clients of the store of keys act.
     UseKv,
+    /// The clients of the schema registry act.
+    UseSchemas,
     /// A mirror's source, operator and clients act.
     Mirror,
     /// A request reaches the object store.

@@ -86,6 +86,12 @@ fn keys_watches_and_locks_hold_whatever_fails() {
 
 #[test]
 #[ignore = "slow: only computes"]
+fn schema_ids_and_versions_hold_whatever_fails() {
+    sweep(|_| Workload { schemas: true, ..Workload::MOVING });
+}
+
+#[test]
+#[ignore = "slow: only computes"]
 fn compaction_keeps_the_last_values_whatever_fails() {
     sweep(|_| Workload { compacts: true, ..Workload::MOVING });
 }

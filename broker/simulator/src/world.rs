@@ -41,6 +41,7 @@ use crate::workloads::mirror::Mirror;
 use crate::workloads::queues::Queues;
 use crate::workloads::request::Answered;
 use crate::workloads::scheduled::Scheduled;
+use crate::workloads::schemas::Schemas;
 use crate::workloads::third_party::ThirdParty;
 use crate::workloads::transactions::Transactions;
 
@@ -69,6 +70,7 @@ pub(crate) struct World {
     pub(crate) third_party: ThirdParty,
     pub(crate) compaction: Compaction,
     pub(crate) kv: Kv,
+    pub(crate) schemas: Schemas,
     pub(crate) queues: Queues,
     pub(crate) scheduled: Scheduled,
     pub(crate) mirror: Mirror,
@@ -121,6 +123,7 @@ impl World {
             third_party: ThirdParty::new(seed),
             compaction: Compaction::new(seed),
             kv: Kv::new(seed),
+            schemas: Schemas::new(seed),
             queues: Queues::new(seed),
             scheduled: Scheduled::new(seed),
             mirror: Mirror::new(seed, options.horizon),
@@ -239,6 +242,7 @@ impl World {
             Event::Receive(client) => self.run_receiver(client)?,
             Event::ReadKeys(reader) => self.read_keys(reader)?,
             Event::UseKv => self.use_kv()?,
+            Event::UseSchemas => self.use_schemas()?,
             Event::Mirror => self.run_mirror()?,
             Event::Store(request) => self.serve_store(*request)?,
             Event::Trim => self.trim(),

@@ -1,5 +1,6 @@
 //! The errors of SQS.
 
+use synod_wire::ErrorCode;
 use synod_wire::jobs::{JobError, ReceiptError};
 
 pub(crate) type Result<T> = std::result::Result<T, Error>;
@@ -28,12 +29,14 @@ pub(crate) enum Kind {
     InvalidClientTokenId,
     InvalidMessageContents,
     InvalidParameterValue,
+    MissingAction,
     MissingAuthenticationToken,
     MissingParameter,
     QueueDoesNotExist,
     QueueNameExists,
     ReceiptHandleIsInvalid,
     RequestThrottled,
+    ResourceNotFoundException,
     SerializationException,
     ServiceUnavailable,
     SignatureDoesNotMatch,
@@ -53,6 +56,7 @@ impl Kind {
             | Kind::MissingAuthenticationToken
             | Kind::RequestThrottled
             | Kind::SignatureDoesNotMatch => 403,
+            Kind::ResourceNotFoundException => 404,
             Kind::ServiceUnavailable => 503,
             _ => 400,
         }
@@ -62,7 +66,28 @@ impl Kind {
         self.status() < 500
     }
 
-    /// The code of the older protocol, which SDKs still show to applications.
+    pub(crate) fn fault(self) -> &'static str {
+        if self.is_senders_fault() { "Sender" } else { "Receiver" }
+    }
+
+    /// The `__type` of the JSON protocol. The errors that all AWS services share have other names
+    /// there than in the query protocol.
+    pub(crate) fn json_type(self) -> String {
+        let shared = match self {
+            Kind::AccessDenied => "AccessDeniedException",
+            Kind::IncompleteSignature => "IncompleteSignatureException",
+            Kind::InvalidClientTokenId => "UnrecognizedClientException",
+            Kind::InvalidParameterValue => "InvalidParameterValueException",
+            Kind::MissingAuthenticationToken => "MissingAuthenticationTokenException",
+            Kind::MissingParameter => "MissingRequiredParameterException",
+            Kind::SerializationException => "SerializationException",
+            Kind::SignatureDoesNotMatch => "InvalidSignatureException",
+            _ => return format!("com.amazonaws.sqs#{self:?}"),
+        };
+        format!("com.amazon.coral.service#{shared}")
+    }
+
+    /// The code of the query protocol, which SDKs still show to applications.
     pub(crate) fn query_code(self) -> String {
         match self {
             Kind::QueueDoesNotExist => "AWS.SimpleQueueService.NonExistentQueue".into(),
@@ -94,7 +119,13 @@ impl From<JobError> for Error {
             JobError::Receipt(ReceiptError::Invalid | ReceiptError::Superseded) => {
                 Kind::ReceiptHandleIsInvalid
             }
-            JobError::Invalid(_) | JobError::Receipt(_) => Kind::InvalidParameterValue,
+            JobError::Rejected(
+                ErrorCode::TOPIC_AUTHORIZATION_FAILED | ErrorCode::GROUP_AUTHORIZATION_FAILED,
+                _,
+            ) => Kind::AccessDenied,
+            JobError::Invalid(_) | JobError::Rejected(..) | JobError::Receipt(_) => {
+                Kind::InvalidParameterValue
+            }
             JobError::Throttled(_) => Kind::RequestThrottled,
             JobError::Unavailable(_) => Kind::ServiceUnavailable,
         };

@@ -16,13 +16,18 @@ pub fn request(bytes: &[u8]) -> usize {
     let mut lines = bytes.splitn(3, |byte| *byte == b'\n');
     let [authorization, date, body] = [(); 3].map(|()| lines.next().unwrap_or_default());
     let request = hyper::Request::post("/").header("authorization", authorization);
-    if let Ok((head, ())) = request.header("x-amz-date", date).body(()).map(|it| it.into_parts()) {
+    if let Ok((head, ())) =
+        request.header("x-amz-date", date).body(()).map(|request| request.into_parts())
+    {
         assert!(
-            Authorization::parse(&head).and_then(|it| it.verify("secret", &head, body, 0)).is_err()
+            Authorization::parse(&head)
+                .and_then(|parsed| parsed.verify("secret", &head, body, 0))
+                .is_err()
         );
     }
-    let Ok(input) = Input::parse(body) else { return 0 };
-    let name = input.queue().map(|it| it.topic).unwrap_or_default();
+    let form = || crate::form::parse("/", "", body).map(|(_, input)| input);
+    let Ok(input) = Input::parse(body).or_else(|_| form()) else { return 0 };
+    let name = input.queue().map(|queue| queue.topic).unwrap_or_default();
     let stored = Changes::of(&name, &input.attributes).unwrap_or_default().stored;
     let defaults = Defaults::new(name.ends_with(".fifo"), &stored);
     let Ok(all) = Input::parse(br#"{"AttributeNames":["All"],"MessageAttributeNames":["All"]}"#)
@@ -31,7 +36,7 @@ pub fn request(bytes: &[u8]) -> usize {
     };
     let entries = input.into_entries(true).unwrap_or_default().into_iter();
     let mut count = 0;
-    for sent in entries.filter_map(|entry| outgoing(entry, &defaults, 0).ok()) {
+    for sent in entries.filter_map(|entry| outgoing(entry, &defaults, 0, None).ok()) {
         let NewJob { key, value, headers, .. } = sent.job;
         let record = Record { offset: 0, timestamp: 0, key, value, headers };
         let (id, receipt, delivery_count, partition) = Default::default();

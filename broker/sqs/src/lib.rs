@@ -1,58 +1,57 @@
-//! The JSON protocol of Amazon SQS on Synod's queues. This package only translates: locks, delays,
+//! The API of Amazon SQS on Synod's queues. This package only translates: locks, delays,
 //! deduplication and dead letters are those of [`synod_server::gateway`].
 //!
 //! | module | owns |
 //! |---|---|
 //! | `signature` | Signature Version 4 |
 //! | `input`, `error` | the parameters of requests, and SQS's errors |
+//! | `form`, `xml` | the query protocol, as a conversion from and to JSON |
 //! | `message` | a message as a record |
-//! | `attributes` | queue attributes as configs |
-//! | `messages`, `queues` | the operations |
+//! | `attributes`, `redrive` | queue attributes as a queue's settings |
+//! | `messages`, `queues`, `moves` | the operations |
 
 mod attributes;
 mod error;
+mod form;
 #[doc(hidden)]
 pub mod fuzz;
 mod input;
 mod message;
 mod messages;
+mod moves;
 mod queues;
+mod redrive;
 mod signature;
+mod xml;
+
+use std::time::Instant;
 
 use bytes::Bytes;
 use error::{Error, Kind, Result};
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
-use hyper::Response;
 use hyper::header::HeaderValue;
 use hyper::http::request::Parts;
+use hyper::{Method, Response};
 use input::{Call, Input};
 use serde_json::{Value, json};
-use signature::{Authorization, header, hex};
+use signature::{Authorization, TARGET, header, hex};
 use synod_server::gateway::{Client, Request, Session};
 
-const JSON: &str = "application/x-amz-json-1.0";
-
-/// The response to a client that expects XML.
-const QUERY_PROTOCOL: &str = "<ErrorResponse><Error><Type>Sender</Type><Code>InvalidAction</Code>\
-    <Message>Synod serves only the JSON protocol of SQS: POST with the header X-Amz-Target. Use an \
-    AWS SDK from November 2023 or later.</Message></Error></ErrorResponse>";
+/// In the metrics, the operation of a request that is rejected before it has one.
+const UNKNOWN: &str = "unknown";
 
 /// Responds to a request of the SQS port.
 pub fn respond(request: Request, client: &Client) -> LocalBoxFuture<'_, Response<Bytes>> {
-    if !request.headers().contains_key("x-amz-target") {
-        return async { response(400, "text/xml", QUERY_PROTOCOL.into()) }.boxed_local();
-    }
+    let began = Instant::now();
+    let is_json = request.headers().contains_key(TARGET);
     let admitted = admit(request, client);
     Box::pin(async move {
-        let result = async {
-            let (name, call, input) = admitted?;
-            operation(&name, &call, input)?.await
-        };
-        match result.await {
-            Ok(output) => response(200, JSON, output.to_string()),
-            Err(error) => failure(&error),
-        }
+        let (name, result) = run(admitted).await;
+        let response = response(&name, &result, is_json);
+        let error = result.err().map(|error| format!("{:?}", error.kind));
+        client.note_request(&name, error.as_deref(), began.elapsed());
+        response
     })
 }
 
@@ -60,15 +59,48 @@ pub fn respond(request: Request, client: &Client) -> LocalBoxFuture<'_, Response
 fn admit(request: Request, client: &Client) -> Result<(String, Call, Input)> {
     let (head, body) = request.into_parts();
     let body = body.map_err(Error::invalid)?;
+    let query = head.uri.query().unwrap_or_default();
+    let target = head.headers.contains_key(TARGET).then(|| header(&head, TARGET));
+    if target.is_none() && query.is_empty() && body.is_empty() {
+        // A probe of the port is no failed authentication.
+        return Err(form::missing_action());
+    }
     let authorization = Authorization::parse(&head);
-    let region = authorization.as_ref().map_or("us-east-1", |it| it.region).to_owned();
+    let region =
+        authorization.as_ref().map_or("us-east-1", |authorization| authorization.region).to_owned();
     let session = authenticate(authorization, &head, &body, client);
     let session = session.inspect_err(|error| client.note_failure(&error.message))?;
-    let name = header(&head, "x-amz-target").strip_prefix("AmazonSQS.").unwrap_or_default();
+    let (name, input) =
+        match target.map(|target| target.strip_prefix("AmazonSQS.").unwrap_or_default()) {
+            Some(name) => (name.into(), Input::parse(&body)?),
+            None => form::parse(head.uri.path(), query, &body)?,
+        };
     let is_secure = client.has_tls() || header(&head, "x-forwarded-proto") == "https";
-    let endpoint = format!("http{}://{}", if is_secure { "s" } else { "" }, header(&head, "host"));
-    let call = Call { session, endpoint, region, now_ms: client.now_ms() };
-    Ok((name.into(), call, Input::parse(&body)?))
+    let call = Call {
+        session,
+        endpoint: format!("http{}://{}", if is_secure { "s" } else { "" }, header(&head, "host")),
+        region,
+        now_ms: client.now_ms(),
+        trace: Some(header(&head, "x-amzn-trace-id"))
+            .filter(|trace| !trace.is_empty())
+            .map(Into::into),
+        has_encrypted_disks: client.has_encrypted_disks(),
+    };
+    Ok((name, call, input))
+}
+
+/// The name in the result is that of an operation of SQS, or else [`UNKNOWN`].
+async fn run(admitted: Result<(String, Call, Input)>) -> (String, Result<Value>) {
+    let (name, call, input) = match admitted {
+        Ok(admitted) => admitted,
+        Err(error) => return (UNKNOWN.into(), Err(error)),
+    };
+    let result = match operation(&name, &call, input) {
+        Ok(output) => output.await,
+        Err(error) if error.kind == Kind::InvalidAction => return (UNKNOWN.into(), Err(error)),
+        Err(error) => Err(error),
+    };
+    (name, result)
 }
 
 fn authenticate(
@@ -77,7 +109,9 @@ fn authenticate(
     body: &[u8],
     client: &Client,
 ) -> Result<Session> {
-    let unknown = match authorization.map(|it| (client.access_key(it.key_id), it)) {
+    let unknown = match authorization
+        .map(|authorization| (client.access_key(authorization.key_id), authorization))
+    {
         Ok((Some((user, secret)), authorization)) => {
             authorization.verify(&secret, head, body, client.now_ms())?;
             return Ok(client.session(&user));
@@ -86,8 +120,12 @@ fn authenticate(
             .error("The access key does not exist. Create one with `synod access-key create`."),
         Err(error) => error,
     };
-    // Any web page could point its own host name at this port.
-    let is_of_browser = head.headers.contains_key("origin");
+    // Any web page could send a request to this port. A browser names the page's origin, except in
+    // a request that follows a link, and that cannot have other headers.
+    let has_own_header =
+        [TARGET, "authorization"].iter().any(|name| head.headers.contains_key(*name));
+    let may_follow_link = head.method != Method::POST && !has_own_header;
+    let is_of_browser = head.headers.contains_key("origin") || may_follow_link;
     client.anonymous_session().filter(|_| !is_of_browser).ok_or(unknown)
 }
 
@@ -97,9 +135,6 @@ fn operation<'a>(
     input: Input,
 ) -> Result<LocalBoxFuture<'a, Result<Value>>> {
     let is_batch = name.ends_with("Batch");
-    let unsupported = |advice| {
-        Kind::UnsupportedOperation.error(format!("Synod does not support {name}. {advice}"))
-    };
     Ok(match name {
         "SendMessage" | "SendMessageBatch" => messages::send(call, input, is_batch).boxed_local(),
         "ReceiveMessage" => messages::receive(call, input).boxed_local(),
@@ -119,27 +154,38 @@ fn operation<'a>(
         "DeleteQueue" => queues::delete(call, input).boxed_local(),
         "ListQueueTags" => queues::list_tags(call, input).boxed_local(),
         "TagQueue" | "UntagQueue" => queues::change_tags(call, input).boxed_local(),
-        "AddPermission" | "RemovePermission" => return Err(unsupported("Use `synod acl`.")),
-        "StartMessageMoveTask" | "CancelMessageMoveTask" | "ListMessageMoveTasks" => {
-            return Err(unsupported("Use `synod queue redrive`."));
+        "AddPermission" | "RemovePermission" => {
+            let message = format!("Synod does not support {name}. Use `synod acl`.");
+            return Err(Kind::UnsupportedOperation.error(message));
         }
-        _ => return Err(Kind::InvalidAction.error("X-Amz-Target names no operation of SQS.")),
+        "StartMessageMoveTask" => moves::start(call, input).boxed_local(),
+        "ListMessageMoveTasks" => moves::list(call, input).boxed_local(),
+        "CancelMessageMoveTask" => moves::cancel(call, input).boxed_local(),
+        _ => return Err(Kind::InvalidAction.error("The request names no operation of SQS.")),
     })
 }
 
-fn failure(Error { kind, message }: &Error) -> Response<Bytes> {
-    let body = json!({"__type": format!("com.amazonaws.sqs#{kind:?}"), "message": message});
-    let mut response = response(kind.status(), JSON, body.to_string());
-    let fault = if kind.is_senders_fault() { "Sender" } else { "Receiver" };
-    set(&mut response, "x-amzn-query-error", &format!("{};{fault}", kind.query_code()));
-    response
-}
-
-fn response(status: u16, content_type: &str, body: String) -> Response<Bytes> {
+fn response(operation: &str, result: &Result<Value>, is_json: bool) -> Response<Bytes> {
+    let request_id = hex(&synod_server::random_id().unwrap_or_default());
+    let body = match result {
+        Ok(output) if is_json => output.to_string(),
+        Ok(output) => xml::success(operation, output, &request_id),
+        Err(Error { kind, message }) if is_json => {
+            json!({"__type": kind.json_type(), "message": message}).to_string()
+        }
+        Err(error) => xml::failure(error, &request_id),
+    };
     let mut response = Response::new(body.into());
-    *response.status_mut() = status.try_into().unwrap_or_default();
+    let content_type = if is_json { "application/x-amz-json-1.0" } else { "text/xml" };
     set(&mut response, "content-type", content_type);
-    set(&mut response, "x-amzn-requestid", &hex(&synod_server::random_id().unwrap_or_default()));
+    set(&mut response, "x-amzn-requestid", &request_id);
+    if let Err(Error { kind, .. }) = result {
+        *response.status_mut() = kind.status().try_into().unwrap_or_default();
+        if is_json {
+            let query_error = format!("{};{}", kind.query_code(), kind.fault());
+            set(&mut response, "x-amzn-query-error", &query_error);
+        }
+    }
     response
 }
 

@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use md5::{Digest, Md5};
 use serde_json::{Value, json};
+use synod_wire::Str;
 use synod_wire::batch::Record;
 use synod_wire::jobs::{DEAD_LETTER_PREFIX, DEDUPLICATION_ID, Job, NewJob};
 
@@ -27,8 +28,15 @@ const TRACE_ATTRIBUTE: &str = "AWSTraceHeader";
 /// The attribute of a message whose value is not text.
 const ENCODING: &str = "synod-body-encoding";
 
-/// Data types and values, by name.
-type Values = BTreeMap<String, (String, Bytes)>;
+/// A valid attribute of a message.
+#[derive(Debug)]
+struct Typed {
+    data_type: String,
+    value: Bytes,
+}
+
+/// By name.
+type Values = BTreeMap<String, Typed>;
 
 /// A message that has passed SQS's checks.
 #[derive(Debug)]
@@ -46,12 +54,19 @@ fn is_internal(header: &str) -> bool {
 
 /// The bytes as text, if SQS allows their characters.
 fn text(bytes: &[u8]) -> Option<&str> {
-    let is_allowed = |it| matches!(it, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..);
+    let is_allowed =
+        |character| matches!(character, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..);
     str::from_utf8(bytes).ok().filter(|text| text.chars().all(is_allowed))
 }
 
-pub(crate) fn outgoing(mut input: Input, queue: &Defaults, now_ms: i64) -> Result<Outgoing> {
-    let body = required("MessageBody", input.message_body.take().filter(|it| !it.is_empty()))?;
+/// `request_trace` applies unless the message has a trace header of its own.
+pub(crate) fn outgoing(
+    mut input: Input,
+    queue: &Defaults,
+    now_ms: i64,
+    request_trace: Option<&str>,
+) -> Result<Outgoing> {
+    let body = required("MessageBody", input.message_body.take().filter(|body| !body.is_empty()))?;
     if text(body.as_bytes()).is_none() {
         return Err(Kind::InvalidMessageContents.error("The body has a control character."));
     }
@@ -60,103 +75,148 @@ pub(crate) fn outgoing(mut input: Input, queue: &Defaults, now_ms: i64) -> Resul
         Some(delay) if !queue.is_fifo => delay,
         _ => queue.delay,
     };
-    let (own, mut system) =
-        (values(input.message_attributes)?, values(input.message_system_attributes)?);
-    let sizes = own.iter().map(|(name, (kind, value))| name.len() + kind.len() + value.len());
-    let size = body.len() + sizes.sum::<usize>();
+    let own = values(input.message_attributes)?;
+    let mut system = values(input.message_system_attributes)?;
+    let size = body.len() + size_of_values(&own);
     if size > queue.max_size {
         return Err(Error::invalid(format!("A message has at most {} bytes.", queue.max_size)));
     }
     let mut digests = json!({"MD5OfMessageBody": hex(&Md5::digest(&body))});
     add_digest(&mut digests, "MD5OfMessageAttributes", &own);
     add_digest(&mut digests, "MD5OfMessageSystemAttributes", &system);
-    let trace = system.remove(TRACE_ATTRIBUTE).map(|(_, value)| value);
+    let own_trace = system.remove(TRACE_ATTRIBUTE).map(|attribute| attribute.value);
+    let trace = own_trace.or_else(|| request_trace.map(|trace| trace.to_owned().into()));
     if !system.is_empty() {
         return Err(Error::invalid(format!("The only system attribute is {TRACE_ATTRIBUTE}.")));
     }
-    let types = own.iter().map(|(name, (kind, _))| (name, kind)).filter(|it| it.1 != "String");
-    let types = Some(BTreeMap::from_iter(types)).filter(|it| !it.is_empty());
-    let added = [
-        (SENT, Some(now_ms.to_string().into())),
-        (TYPES, types.map(|types| json!(types).to_string().into())),
-        (TRACE, trace),
-    ];
-    let added = added.into_iter().filter(|it| it.1.is_some()).map(|it| (it.0.into(), it.1));
     let job = NewJob {
         key: input.message_group_id.map(Bytes::from),
         value: Some(body.into()),
-        headers: own.into_iter().map(|(name, it)| (name.into(), Some(it.1))).chain(added).collect(),
+        headers: headers(own, now_ms, trace),
         delay_ms: delay * 1000,
         deduplication_id,
     };
     Ok(Outgoing { job, size, digests })
 }
 
+fn size_of_values(values: &Values) -> usize {
+    let size =
+        |(name, typed): (&String, &Typed)| name.len() + typed.data_type.len() + typed.value.len();
+    values.iter().map(size).sum()
+}
+
+/// One header for each attribute, and then Synod's own.
+fn headers(values: Values, now_ms: i64, trace: Option<Bytes>) -> Vec<(Str, Option<Bytes>)> {
+    let mut headers: Vec<(Str, Option<Bytes>)> = Vec::new();
+    let mut types = Texts::new();
+    for (name, Typed { data_type, value }) in values {
+        if data_type != "String" {
+            types.insert(name.clone(), data_type);
+        }
+        headers.push((name.into(), Some(value)));
+    }
+    headers.push((SENT.into(), Some(now_ms.to_string().into())));
+    if !types.is_empty() {
+        headers.push((TYPES.into(), Some(json!(types).to_string().into())));
+    }
+    if trace.is_some() {
+        headers.push((TRACE.into(), trace));
+    }
+    headers
+}
+
 /// Also checks the group. If the id applies only within the group, that precedes it.
 fn deduplication_id(input: &Input, body: &str, queue: &Defaults) -> Result<Option<String>> {
-    let (group, id) = (&input.message_group_id, &input.message_deduplication_id);
-    let is_valid =
-        |it: &String| (1..=128).contains(&it.len()) && it.bytes().all(|it| it.is_ascii_graphic());
-    if !group.iter().chain(id).all(is_valid) {
+    let group = &input.message_group_id;
+    let id = &input.message_deduplication_id;
+    if !group.iter().chain(id).all(|id| is_valid_id(id)) {
         let message = "MessageGroupId and MessageDeduplicationId have 1 to 128 letters, digits and \
                        punctuation marks.";
         return Err(Error::invalid(message));
     }
     if !queue.is_fifo {
-        let unexpected =
-            |_| Err(Error::invalid("Only a FIFO queue takes a MessageDeduplicationId."));
-        return id.as_ref().map_or(Ok(None), unexpected);
+        return match id {
+            Some(_) => Err(Error::invalid("Only a FIFO queue takes a MessageDeduplicationId.")),
+            None => Ok(None),
+        };
     }
-    let group = required("MessageGroupId", group.as_ref())?;
-    let id = id.clone().or_else(|| queue.is_content_based.then(|| sha256(body.as_bytes())));
-    let missing = "Give a MessageDeduplicationId, or enable ContentBasedDeduplication.";
-    let id = id.ok_or_else(|| Error::invalid(missing))?;
+    let group = required_ids(input, queue)?;
+    let id = id.clone().unwrap_or_else(|| sha256(body.as_bytes()));
     Ok(Some(if queue.is_scoped_by_group { format!("{group} {id}") } else { id }))
+}
+
+fn is_valid_id(id: &str) -> bool {
+    (1..=128).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_graphic())
+}
+
+/// Checks that a message for a FIFO queue has its two ids. Returns that of its group.
+pub(crate) fn required_ids<'a>(input: &'a Input, queue: &Defaults) -> Result<&'a str> {
+    let group = required("MessageGroupId", input.message_group_id.as_deref())?;
+    if input.message_deduplication_id.is_none() && !queue.is_content_based {
+        let message = "Give a MessageDeduplicationId, or enable ContentBasedDeduplication.";
+        return Err(Error::invalid(message));
+    }
+    Ok(group)
 }
 
 fn values(attributes: BTreeMap<String, Attribute>) -> Result<Values> {
     if attributes.len() > MAX_COUNT {
         return Err(Error::invalid("A message has at most 10 attributes."));
     }
-    let check = |(name, Attribute { data_type, string_value, binary_value }): (String, _)| {
-        let invalid = |reason| Error::invalid(format!("The attribute {name:.256} {reason}."));
-        let is_word = |it: &str| {
-            !it.is_empty() && it.chars().all(|it| it.is_alphanumeric() || "-_".contains(it))
-        };
-        let is_reserved = ["aws.", "amazon."].iter().any(|it| name.to_lowercase().starts_with(it));
-        if name.len() > 256 || !name.split('.').all(is_word) || is_reserved || is_internal(&name) {
-            return Err(invalid("has an invalid or reserved name"));
-        }
-        let value = match data_type.split('.').next().filter(|_| data_type.len() <= 256) {
-            Some("String") => {
-                string_value.filter(|it| text(it.as_bytes()).is_some()).map(Bytes::from)
-            }
-            Some("Number") => {
-                string_value.filter(|it| it.parse().is_ok_and(f64::is_finite)).map(Bytes::from)
-            }
-            Some("Binary") => binary_value.and_then(|it| BASE64.decode(it).ok()).map(Bytes::from),
-            _ => return Err(invalid("must have the type String, Number or Binary")),
-        };
-        let value =
-            value.filter(|it| !it.is_empty()).ok_or_else(|| invalid("has no value of its type"))?;
-        Ok((name, (data_type, value)))
+    let mut values = Values::new();
+    for (name, attribute) in attributes {
+        let typed = checked(&name, attribute)
+            .map_err(|reason| Error::invalid(format!("The attribute {name:.256} {reason}.")))?;
+        values.insert(name, typed);
+    }
+    Ok(values)
+}
+
+/// The error completes a sentence about the attribute.
+fn checked(name: &str, attribute: Attribute) -> std::result::Result<Typed, &'static str> {
+    let Attribute { data_type, string_value, binary_value } = attribute;
+    if !is_attribute_name(name) {
+        return Err("has an invalid or reserved name");
+    }
+    let is_text = |value: &String| text(value.as_bytes()).is_some();
+    let is_number = |value: &String| value.parse().is_ok_and(f64::is_finite);
+    // A label may follow, as in `Number.float`.
+    let base_type = data_type.split('.').next().filter(|_| data_type.len() <= 256);
+    let value = match base_type {
+        Some("String") => string_value.filter(is_text).map(Bytes::from),
+        Some("Number") => string_value.filter(is_number).map(Bytes::from),
+        Some("Binary") => binary_value.and_then(|value| BASE64.decode(value).ok()).map(Bytes::from),
+        _ => return Err("must have the type String, Number or Binary"),
     };
-    attributes.into_iter().map(check).collect()
+    match value {
+        Some(value) if !value.is_empty() => Ok(Typed { data_type, value }),
+        _ => Err("has no value of its type"),
+    }
+}
+
+fn is_attribute_name(name: &str) -> bool {
+    let is_letter = |character: char| character.is_alphanumeric() || "-_".contains(character);
+    let is_word = |word: &str| !word.is_empty() && word.chars().all(is_letter);
+    let lowercase = name.to_lowercase();
+    let is_reserved = lowercase.starts_with("aws.") || lowercase.starts_with("amazon.");
+    name.len() <= 256 && name.split('.').all(is_word) && !is_reserved && !is_internal(name)
 }
 
 /// Adds the digest that SDKs compare, unless there are no attributes.
 fn add_digest(output: &mut Value, field: &str, values: &Values) {
+    if values.is_empty() {
+        return;
+    }
     let sized = |bytes: &[u8]| [&(bytes.len() as u32).to_be_bytes(), bytes].concat();
     let mut digest = Md5::new();
-    for (name, (kind, value)) in values {
-        let transport = vec![if kind.starts_with("Binary") { 2 } else { 1 }];
-        digest.update(
-            [sized(name.as_bytes()), sized(kind.as_bytes()), transport, sized(value)].concat(),
-        );
+    for (name, Typed { data_type, value }) in values {
+        let transport: u8 = if data_type.starts_with("Binary") { 2 } else { 1 };
+        digest.update(sized(name.as_bytes()));
+        digest.update(sized(data_type.as_bytes()));
+        digest.update([transport]);
+        digest.update(sized(value));
     }
-    if !values.is_empty() {
-        output[field] = hex(&digest.finalize()).into();
-    }
+    output[field] = hex(&digest.finalize()).into();
 }
 
 pub(crate) fn sequence_number(offset: u64) -> String {
@@ -164,7 +224,8 @@ pub(crate) fn sequence_number(offset: u64) -> String {
 }
 
 fn header<'a>(record: &'a Record, name: &str) -> Option<&'a str> {
-    text(record.headers.iter().rfind(|it| it.0 == name)?.1.as_ref()?)
+    let (_, value) = record.headers.iter().rfind(|(key, _)| *key == name)?;
+    text(value.as_ref()?)
 }
 
 /// The message of a job, with the attributes that the request names. `arn` is that of a queue with
@@ -172,16 +233,19 @@ fn header<'a>(record: &'a Record, name: &str) -> Option<&'a str> {
 pub(crate) fn incoming(job: &Job, request: &Input, is_fifo: bool, arn: &str, now_ms: i64) -> Value {
     let mut values = attributes(&job.record, &request.message_attribute_names);
     let value = job.record.value.as_deref().unwrap_or_default();
-    let body = text(value).map(str::to_owned).unwrap_or_else(|| {
-        values.insert(ENCODING.into(), ("String".into(), "base64".into()));
+    let body = if let Some(text) = text(value) {
+        text.to_owned()
+    } else {
+        let encoding = Typed { data_type: "String".into(), value: "base64".into() };
+        values.insert(ENCODING.into(), encoding);
         BASE64.encode(value)
-    });
+    };
     let digest = hex(&Md5::digest(&body));
     let mut message =
         json!({"MessageId": job.id, "ReceiptHandle": job.receipt, "MD5OfBody": digest});
     message["Body"] = body.into();
     add_digest(&mut message, "MD5OfMessageAttributes", &values);
-    for (name, (data_type, value)) in values {
+    for (name, Typed { data_type, value }) in values {
         let is_binary = data_type.starts_with("Binary");
         let string_value = text(&value).filter(|_| !is_binary).map(str::to_owned);
         let binary_value = is_binary.then(|| BASE64.encode(&value));
@@ -190,7 +254,9 @@ pub(crate) fn incoming(job: &Job, request: &Input, is_fifo: bool, arn: &str, now
     }
     let wanted = request.attribute_names.iter().chain(&request.message_system_attribute_names);
     for (name, value) in system_attributes(job, is_fifo, arn, now_ms) {
-        if let Some(value) = value.filter(|_| wanted.clone().any(|it| it == "All" || it == name)) {
+        if let Some(value) =
+            value.filter(|_| wanted.clone().any(|wanted| wanted == "All" || wanted == name))
+        {
             message["Attributes"][name] = value.into();
         }
     }
@@ -199,20 +265,32 @@ pub(crate) fn incoming(job: &Job, request: &Input, is_fifo: bool, arn: &str, now
 
 fn attributes(record: &Record, wanted: &[String]) -> Values {
     let is_wanted = |name: &str| {
-        let is_prefix = |it: &str| it.strip_suffix(".*").is_some_and(|it| name.starts_with(it));
-        wanted.iter().any(|it| ["All", "*", name].contains(&it.as_str()) || is_prefix(it))
+        let is_prefix = |pattern: &str| {
+            pattern.strip_suffix(".*").is_some_and(|prefix| name.starts_with(prefix))
+        };
+        wanted
+            .iter()
+            .any(|pattern| ["All", "*", name].contains(&pattern.as_str()) || is_prefix(pattern))
     };
-    let types: Texts =
-        header(record, TYPES).and_then(|it| serde_json::from_str(it).ok()).unwrap_or_default();
+    let types: Texts = header(record, TYPES)
+        .and_then(|types| serde_json::from_str(types).ok())
+        .unwrap_or_default();
     let headers = record.headers.iter().filter(|(name, _)| !is_internal(name) && is_wanted(name));
     let values = headers.filter_map(|(name, value)| {
-        let value = value.clone().filter(|it| !it.is_empty())?;
+        let value = value.clone().filter(|value| !value.is_empty())?;
         let kind = types.get(name.as_str()).map_or("String", String::as_str);
         let kind =
             if kind.starts_with("Binary") || text(&value).is_some() { kind } else { "Binary" };
-        Some((name.to_string(), (kind.to_owned(), value)))
+        Some((name.to_string(), Typed { data_type: kind.to_owned(), value }))
     });
     values.collect()
+}
+
+/// A dead letter keeps the deliveries of the queues that it has failed in.
+fn earlier_receive_count(record: &Record) -> u64 {
+    let headers = record.headers.iter().filter(|(name, _)| *name == "__dlq.errors.delivery.count");
+    let counts = headers.filter_map(|(_, value)| text(value.as_ref()?)?.parse().ok());
+    counts.fold(0, u64::saturating_add)
 }
 
 fn system_attributes(
@@ -222,25 +300,32 @@ fn system_attributes(
     now_ms: i64,
 ) -> [(&'static str, Option<String>); 9] {
     let Job { record, delivery_count, .. } = job;
-    let sent_ms = header(record, SENT).and_then(|it| it.parse().ok()).unwrap_or(record.timestamp);
+    let sent_ms =
+        header(record, SENT).and_then(|sent| sent.parse().ok()).unwrap_or(record.timestamp);
     // The time of the first delivery is not stored. It was no earlier than the append.
     let first_ms =
         if *delivery_count == 1 { now_ms.max(record.timestamp) } else { record.timestamp };
-    let id = header(record, DEDUPLICATION_ID).and_then(|it| it.rsplit(' ').next());
+    let source = header(record, "__dlq.errors.group");
+    let id = match source {
+        // With its old id, a dead letter that is sent back would be dropped as a duplicate.
+        Some(_) if is_fifo => Some(job.id.as_str()),
+        _ => header(record, DEDUPLICATION_ID).and_then(|id| id.rsplit(' ').next()),
+    };
+    let receive_count = earlier_receive_count(record).saturating_add((*delivery_count).into());
     let group =
         record.key.as_deref().map(|key| text(key).map_or_else(|| BASE64.encode(key), Into::into));
     [
         ("SenderId", Some(ACCOUNT.into())),
         ("SentTimestamp", Some(sent_ms.to_string())),
-        ("ApproximateReceiveCount", Some(delivery_count.to_string())),
+        ("ApproximateReceiveCount", Some(receive_count.to_string())),
         ("ApproximateFirstReceiveTimestamp", Some(first_ms.to_string())),
         ("MessageGroupId", group),
         ("MessageDeduplicationId", id.map(Into::into)),
         ("SequenceNumber", is_fifo.then(|| sequence_number(record.offset.cast_unsigned()))),
         (TRACE_ATTRIBUTE, header(record, TRACE).map(Into::into)),
-        (
-            "DeadLetterQueueSourceArn",
-            header(record, "__dlq.errors.group").map(|it| [arn, it].concat()),
-        ),
+        ("DeadLetterQueueSourceArn", source.map(|queue| [arn, queue].concat())),
     ]
 }
+
+#[cfg(test)]
+mod tests;

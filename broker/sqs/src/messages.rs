@@ -6,7 +6,7 @@ use synod_wire::jobs::{Each, Jobs, MAX_LOCK_MS, Outcome, ReceiveOptions};
 use crate::attributes::{Defaults, MAX_MESSAGE_SIZE};
 use crate::error::{Error, Kind, Result};
 use crate::input::{Call, Input, MAX_COUNT, required, within};
-use crate::message::{incoming, outgoing, sequence_number};
+use crate::message::{incoming, outgoing, required_ids, sequence_number};
 use crate::signature::sha256;
 
 /// The id of each entry, and its output so far.
@@ -15,15 +15,22 @@ type Outputs = Vec<(String, Result<Value>)>;
 pub(crate) async fn send(call: &Call, input: Input, is_batch: bool) -> Result<Value> {
     let queue = input.queue()?;
     let defaults = Defaults::of(&call.session.queue(&queue).await?);
-    let (mut outputs, mut jobs, mut size) = (Outputs::new(), Vec::new(), 0);
+    let mut outputs = Outputs::new();
+    let mut jobs = Vec::new();
+    let mut size = 0;
     for entry in input.into_entries(is_batch)? {
+        if defaults.is_fifo && is_batch {
+            required_ids(&entry, &defaults)?;
+        }
         let id = entry.id.clone();
-        let output = outgoing(entry, &defaults, call.now_ms).map(|message| {
-            size += message.size;
-            jobs.push(message.job);
-            message.digests
-        });
-        outputs.push((id, output));
+        match outgoing(entry, &defaults, call.now_ms, call.trace.as_deref()) {
+            Ok(message) => {
+                size += message.size;
+                jobs.push(message.job);
+                outputs.push((id, Ok(message.digests)));
+            }
+            Err(error) => outputs.push((id, Err(error))),
+        }
     }
     if size as u64 > MAX_MESSAGE_SIZE {
         return Err(Kind::BatchRequestTooLong.error("The messages of a batch have at most 1 MiB."));
@@ -47,9 +54,11 @@ pub(crate) async fn receive(call: &Call, input: Input) -> Result<Value> {
         lock_ms: lock_ms(&input)?,
         wait_ms: 1000 * within("WaitTimeSeconds", input.wait_time_seconds, 0..=20)?.unwrap_or(wait),
         attempt_id: attempt
-            .and_then(|it| u64::from_str_radix(&sha256(it.as_bytes())[..16], 16).ok()),
+            .and_then(|id| u64::from_str_radix(&sha256(id.as_bytes())[..16], 16).ok()),
+        takes_runs: is_fifo,
     };
-    let (jobs, arn) = (call.session.receive(&queue, options).await?, call.arn(""));
+    let jobs = call.session.receive(&queue, options).await?;
+    let arn = call.arn("");
     let mut output = json!({});
     if !jobs.is_empty() {
         let message = |job| incoming(job, &input, is_fifo, &arn, call.now_ms);
@@ -64,7 +73,7 @@ fn lock_ms(input: &Input) -> Result<Option<u64>> {
 }
 
 pub(crate) fn deletion(_: &Input) -> Result<Outcome> {
-    Ok(Outcome::Accept)
+    Ok(Outcome::Delete)
 }
 
 pub(crate) fn visibility(entry: &Input) -> Result<Outcome> {
@@ -80,7 +89,9 @@ pub(crate) async fn settle(
     is_batch: bool,
     outcome: fn(&Input) -> Result<Outcome>,
 ) -> Result<Value> {
-    let (queue, mut outputs, mut outcomes) = (input.queue()?, Outputs::new(), Vec::new());
+    let queue = input.queue()?;
+    let mut outputs = Outputs::new();
+    let mut outcomes = Vec::new();
     for entry in input.into_entries(is_batch)? {
         let output = outcome(&entry).and_then(|outcome| {
             outcomes.push((required("ReceiptHandle", entry.receipt_handle)?, outcome));
@@ -98,10 +109,14 @@ fn finish<T>(
     is_batch: bool,
     complete: impl Fn(&mut Value, T),
 ) -> Result<Value> {
-    let (mut results, mut successful, mut failed) = (results.into_iter(), Vec::new(), Vec::new());
+    let mut results = results.into_iter();
+    let mut successful = Vec::new();
+    let mut failed = Vec::new();
     for (id, output) in outputs {
         let output = output.and_then(|mut output| {
-            results.next().transpose()?.into_iter().for_each(|it| complete(&mut output, it));
+            if let Some(result) = results.next() {
+                complete(&mut output, result?);
+            }
             Ok(output)
         });
         match output {
@@ -120,4 +135,49 @@ fn finish<T>(
     }
     let lists = [("Successful", successful), ("Failed", failed)];
     Ok(lists.into_iter().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_wire::jobs::JobError;
+
+    use super::*;
+
+    fn numbered(output: &mut Value, number: u64) {
+        output["Number"] = number.into();
+    }
+
+    #[test]
+    fn results_go_to_the_valid_entries_and_a_failed_entry_does_not_fail_its_batch() {
+        let outputs = vec![
+            ("invalid".into(), Err(Error::invalid("no"))),
+            ("unavailable".into(), Ok(json!({}))),
+            ("sent".into(), Ok(json!({}))),
+        ];
+        let results = vec![Err(JobError::Unavailable("later".into())), Ok(7)];
+        let response = finish(outputs, results, true, numbered).unwrap();
+        assert_eq!(response["Successful"], json!([{"Id": "sent", "Number": 7}]));
+        let failed = response["Failed"].as_array().unwrap().iter();
+        let failed: Value =
+            failed.map(|entry| json!([entry["Id"], entry["SenderFault"]])).collect();
+        assert_eq!(failed, json!([["invalid", true], ["unavailable", false]]));
+    }
+
+    #[test]
+    fn failure_of_a_single_message_is_that_of_its_request() {
+        let outputs = vec![(String::new(), Ok(json!({})))];
+        let results = vec![Err(JobError::Throttled("quota".into()))];
+        let error = finish(outputs, results, false, numbered).unwrap_err();
+        assert_eq!(error.kind, Kind::RequestThrottled);
+    }
+
+    #[test]
+    fn visibility_timeout_of_zero_releases_and_any_other_extends() {
+        let outcome = |body: &str| visibility(&Input::parse(body.as_bytes()).unwrap());
+        let released = outcome(r#"{"VisibilityTimeout":0}"#);
+        assert!(matches!(released, Ok(Outcome::Release { delay_ms: Some(0), .. })));
+        let extended = outcome(r#"{"VisibilityTimeout":2}"#);
+        assert!(matches!(extended, Ok(Outcome::Extend { lock_ms: Some(2000) })));
+        assert_eq!(outcome("{}").unwrap_err().kind, Kind::MissingParameter);
+    }
 }

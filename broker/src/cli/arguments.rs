@@ -49,7 +49,7 @@ fn split<'a>(
         rest = after;
     }
     // Without a command, the error is about the command and not about its flags.
-    if command.has_subcommands() {
+    if command.is_subcommand_required_set() {
         early.clear();
     }
     (command, path, [&early, rest].concat())

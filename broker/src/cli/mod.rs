@@ -5,6 +5,7 @@
 //! is wrong.
 
 mod arguments;
+mod backup;
 mod cert;
 mod completions;
 mod config;
@@ -16,6 +17,7 @@ mod log;
 mod man;
 mod node_label;
 mod output;
+mod private_tmp;
 mod probe;
 mod serve;
 mod version;
@@ -28,7 +30,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use synod_benches::cli::BenchCommand;
 use synod_client::cli::{
     AccessKeyCommand, ApplyCommand, BackupCommand, ClientCommand, ClusterCommand, MirrorCommand,
-    QueueCommand, SecurityCommand, StoreCommand,
+    QueueCommand, SchemaCommand, SecurityCommand, StoreCommand,
 };
 
 /// Exit code of a wrong command line or configuration.
@@ -67,7 +69,10 @@ enum Command {
     /// Create, inspect and process job queues (share groups)
     #[command(subcommand, alias = "queues")]
     Queue(Box<QueueCommand>),
-    /// Make topics, queues, ACLs and quotas match a file, or export them
+    /// Register, check and compare the schemas of records
+    #[command(subcommand, alias = "schemas")]
+    Schema(Box<SchemaCommand>),
+    /// Make topics, queues, schemas, ACLs and quotas match a file, or export them
     Apply(Box<ApplyCommand>),
     /// Copy another cluster with the same offsets, to move from it or to stand in for it
     #[command(subcommand, alias = "mirrors")]
@@ -160,8 +165,9 @@ impl Command {
             Command::Mirror(command) => run_client(command.run()),
             Command::Store(command) => run_client(command.run()),
             Command::Security(command) => run_client(command.run()),
+            Command::Schema(command) => run_client(command.run()),
             Command::AccessKey(command) => run_client(command.run()),
-            Command::Backup(command) => run_client(command.run()),
+            Command::Backup(command) => run_client(backup::run(*command)),
             Command::Cert(args) => args.run(),
             Command::Bench(command) => run_client(command.run()),
             Command::Log(command) => command.run(),
@@ -178,7 +184,9 @@ impl Command {
 /// Runs the one client command that opens a data directory, if this is it.
 fn recover_directory(command: &ClientCommand) -> Option<ExitCode> {
     let ClientCommand::Cluster(ClusterCommand::UnsafeRecover(args)) = command else { return None };
-    Some(match synod_server::Recovery::open(args.data_dir.as_ref()?, &args.lost) {
+    let data_dir = args.data_dir.as_ref()?;
+    synod_client::cli::create_files_as_broker(data_dir);
+    Some(match synod_server::Recovery::open(data_dir, &args.lost) {
         Ok((recovery, remains)) => args.run_on(&remains, || recovery.carry_out()),
         Err(error) => output::fail(format_args!("{error}")),
     })

@@ -64,6 +64,9 @@ pub(super) struct ConfigArgs {
     /// Listen address for the SQS API [default: disabled]
     #[arg(long, value_name = "HOST:PORT")]
     sqs_listen: Option<String>,
+    /// Listen address for the schema registry's API [default: disabled]
+    #[arg(long, value_name = "HOST:PORT")]
+    registry_listen: Option<String>,
     /// Initial brokers of the cluster, the same on each; a broker with another id joins them
     #[arg(long, value_name = "ID@HOST:PORT,...")]
     cluster: Option<String>,
@@ -73,6 +76,9 @@ pub(super) struct ConfigArgs {
     /// Make a new cluster from this backup in object_store.url; give it to all initial brokers
     #[arg(long, value_name = "NAME")]
     restore: Option<String>,
+    /// Restore without the records of missing or corrupt objects, and log their offsets
+    #[arg(long)]
+    skip_corrupt: bool,
     /// Rack (failure domain) of this broker
     #[arg(long, value_name = "NAME")]
     rack: Option<String>,
@@ -93,7 +99,7 @@ pub(super) struct ConfigArgs {
     set: Vec<(String, String)>,
 }
 
-fn parse_set(text: &str) -> Result<(String, String), String> {
+pub(super) fn parse_set(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) => Ok((key.trim().to_owned(), value.to_owned())),
         None => Err("expected KEY=VALUE, such as limits.connections=500".into()),
@@ -115,6 +121,11 @@ impl ServeArgs {
         if let Some(reason) = unusable_kafka_files(&loaded) {
             return output::refuse_all(&[reason]);
         }
+        if let Some(reason) = super::private_tmp::check(&loaded.config) {
+            return output::refuse_all(&[reason]);
+        }
+        // This must precede the first thread.
+        synod_client::cli::create_files_as_broker(&loaded.config.data_dir);
         if let Err(error) = logging::start_threads() {
             return output::fail(format_args!("{}", ServeError::Thread(error)));
         }
@@ -164,6 +175,12 @@ fn unusable_kafka_files(Loaded { config, sources, .. }: &Loaded) -> Option<Strin
 }
 
 impl ConfigArgs {
+    /// The flags that name only an object store, or a file that names one.
+    pub(super) fn of_store(url: Option<String>, config: Option<String>) -> ConfigArgs {
+        let set = Vec::from_iter(url.map(|it| ("object_store.url".to_owned(), it)));
+        ConfigArgs { config, set, ..ConfigArgs::default() }
+    }
+
     /// Merges flags, environment, file and defaults.
     pub(super) fn load(self) -> Result<Loaded, Vec<Problem>> {
         let mut env = Vec::new();
@@ -220,9 +237,15 @@ impl ConfigArgs {
             ("--http-listen", "http_listen", self.http_listen),
             ("--kv-listen", "kv_listen", self.kv_listen),
             ("--sqs-listen", "sqs_listen", self.sqs_listen),
+            ("--registry-listen", "registry_listen", self.registry_listen),
             ("--cluster", "cluster", self.cluster),
             ("--join", "join", self.join),
             ("--restore", "backup.restore", self.restore),
+            (
+                "--skip-corrupt",
+                "backup.restore_skip_corrupt",
+                self.skip_corrupt.then(|| "true".into()),
+            ),
             ("--rack", "rack", self.rack),
             ("--shards", "shards", self.shards),
             ("--auto-create-topics", "auto_create_topics", self.auto_create_topics),
@@ -252,7 +275,9 @@ mod tests {
             http_listen: Some("d:4".into()),
             kv_listen: Some("e:5".into()),
             sqs_listen: Some("f:6".into()),
+            registry_listen: Some("g:7".into()),
             restore: None,
+            skip_corrupt: false,
             cluster: Some("2@a:1".into()),
             rack: Some("r".into()),
             shards: Some("3".into()),
@@ -272,6 +297,7 @@ mod tests {
         assert_eq!(config.advertise.map(|a| a.to_string()).as_deref(), Some("b:2"));
         assert_eq!(config.kv_listen.map(|a| a.to_string()).as_deref(), Some("e:5"));
         assert_eq!(config.sqs_listen.map(|a| a.to_string()).as_deref(), Some("f:6"));
+        assert_eq!(config.registry_listen, "g:7".parse().ok());
         assert_eq!(config.cluster.map(|c| c.to_string()).as_deref(), Some("2@a:1"));
         assert_eq!((config.rack.as_deref(), config.auto_create_topics), (Some("r"), false));
         assert_eq!(config.logging.level.to_string(), "warn");

@@ -80,7 +80,9 @@ impl Loaded {
 }
 
 /// Variables that are not settings: the file's name, and what the client commands read.
-const OTHER_VARIABLES: [&str; 8] = [
+const OTHER_VARIABLES: [&str; 10] = [
+    "SYNOD_BINARY",
+    "SYNOD_DEV_URL",
     "SYNOD_PROFILE",
     "SYNOD_PROFILES",
     "SYNOD_CONFIG",
@@ -207,6 +209,8 @@ impl Merge {
         };
         match (setting.set)(&mut self.config, &own_value) {
             Ok(()) => {
+                let warning = setting.unit_warning(value).filter(|_| own_value == value);
+                self.warnings.extend(warning.map(|it| format!("{at}: {key} {it}")));
                 self.sources.insert(setting.key.to_owned(), at);
             }
             Err(_) => self.bad_value(key, value, (setting.expected)(), at),

@@ -6,16 +6,12 @@ use super::ByteSize;
 
 /// The smallest of the machine's RAM and the limits of the process's cgroup and its ancestors.
 pub(crate) fn available_memory() -> Option<ByteSize> {
-    available(|path| std::fs::read_to_string(path).ok())
+    available(synod_system::ram_size(), |path| std::fs::read_to_string(path).ok())
 }
 
-fn available(read: impl Fn(&Path) -> Option<String>) -> Option<ByteSize> {
-    let text = |path: &str| read(Path::new(path)).unwrap_or_default();
-    let ram = text("/proc/meminfo").lines().find_map(|line| {
-        let kib = line.strip_prefix("MemTotal:")?.trim().strip_suffix("kB")?;
-        kib.trim().parse::<u64>().ok()?.checked_mul(1024)
-    });
-    let files: Vec<PathBuf> = text("/proc/self/cgroup").lines().flat_map(limit_files).collect();
+fn available(ram: Option<u64>, read: impl Fn(&Path) -> Option<String>) -> Option<ByteSize> {
+    let cgroups = read(Path::new("/proc/self/cgroup")).unwrap_or_default();
+    let files: Vec<PathBuf> = cgroups.lines().flat_map(limit_files).collect();
     // A cgroup without a limit has "max" there, or a number beyond any RAM.
     let limits = files.iter().filter_map(|file| read(file)?.trim().parse::<u64>().ok());
     let mib = limits.chain(ram).min()? >> 20;
@@ -49,14 +45,13 @@ mod tests {
 
     fn available_mib(cgroup: &str, limits: &[(&str, &str)]) -> Option<u64> {
         let read = |path: &Path| match path.to_str()? {
-            "/proc/meminfo" => Some("MemTotal:        4194304 kB\nMemFree: 1 kB\n".to_owned()),
             "/proc/self/cgroup" => Some(cgroup.to_owned()),
             path => {
                 let name = path.strip_prefix("/sys/fs/cgroup/")?;
                 limits.iter().find(|it| it.0 == name).map(|it| format!("{}\n", it.1))
             }
         };
-        available(read).map(|size| size.0 / MIB)
+        available(Some(4096 * MIB), read).map(|size| size.0 / MIB)
     }
 
     #[test]
@@ -75,7 +70,7 @@ mod tests {
         ] {
             assert_eq!(available_mib(cgroup, limits), Some(mib), "{cgroup} {limits:?}");
         }
-        assert_eq!(available(|_| None), None);
+        assert_eq!(available(None, |_| None), None);
     }
 
     fn config(file: &str, total_mib: u64) -> Config {

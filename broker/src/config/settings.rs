@@ -27,6 +27,17 @@ impl Setting {
         env_name(self.key)
     }
 
+    /// A number without a unit means milliseconds. Warns if that is a hundredth of the default.
+    pub(super) fn unit_warning(&self, text: &str) -> Option<String> {
+        let given = Duration::from_millis(text.trim().parse().ok().filter(|ms| *ms > 0)?);
+        let default = (self.show)(&Config::default())?;
+        let default = default.as_str().filter(|it| it.ends_with(['s', 'm', 'h', 'd']))?;
+        (Duration::read(default).ok()? / 100 >= given).then(|| {
+            let seconds = given.as_secs_f64();
+            format!("has no unit, and is taken as {seconds} seconds; the default is {default}")
+        })
+    }
+
     /// Its earlier keys, which are still accepted.
     pub(super) fn aliases(&self) -> impl Iterator<Item = &'static str> {
         ALIASES.iter().filter(|names| names.1 == self.key).map(|names| names.0)
@@ -158,6 +169,7 @@ static GENERAL: &[Setting] = &[
     ),
     setting!(kv_listen, "Listen address for the key-value store (etcd API). Unset: disabled."),
     setting!(sqs_listen, "Listen address for the SQS API. Unset: disabled."),
+    setting!(registry_listen, "Listen address for the schema registry's API. Unset: disabled."),
     setting!(
         cluster,
         "Initial brokers of the cluster; use the same list on each of them. A broker whose \
@@ -329,6 +341,11 @@ static GENERAL: &[Setting] = &[
         "Memory for the records that share groups track. Default: 1/16 of memory.total."
     ),
     setting!(
+        memory.schemas,
+        MEMORY_RANGE,
+        "Memory for the schemas of the schema registry. Default: 1/8 of memory.total."
+    ),
+    setting!(
         memory.acls,
         MEMORY_RANGE,
         "Memory for ACLs, SCRAM users and quotas. Default: 1/32 of memory.total."
@@ -373,8 +390,8 @@ static GENERAL: &[Setting] = &[
     setting!(
         groups.offsets_replication_factor,
         1..=7,
-        "Replication factor of __consumer_offsets and __synod_kv. Default: 3 in a cluster of \
-         three or more brokers."
+        "Replication factor of __consumer_offsets, __synod_kv and __synod_schemas. \
+         Default: 3 in a cluster of three or more brokers."
     ),
     setting!(
         groups.min_session_timeout,
@@ -464,14 +481,29 @@ static OPERATIONS: &[Setting] = &[
     ),
     setting!(object_store.endpoint_url, "URL of a compatible service. Unset: the cloud's own."),
     setting!(object_store.region, "Region of an S3 bucket. Unset: us-east-1."),
+    setting!(object_store.virtual_hosted, "Put the S3 bucket in the host name, not in the path."),
+    setting!(object_store.upload_checksum, "Send S3 a SHA-256 checksum, as Object Lock requires."),
+    setting!(
+        object_store.server_side_encryption,
+        "Encryption of S3 uploads: AES256, aws:kms or aws:kms:dsse. Unset: the bucket's default."
+    ),
+    setting!(object_store.kms_key_id, "Id or ARN of the KMS key for server-side encryption."),
+    setting!(object_store.proxy_url, "Proxy for the store: http://[USER:PASSWORD@]HOST:PORT."),
     setting!(object_store.credentials_file, "File with the store's credentials. It may change."),
     setting!(object_store.credentials_source, "Instead of a file: environment or instance."),
-    setting!(object_store.ca_file, "PEM file with the store's CAs. Unset: those of the system."),
+    setting!(object_store.ca_file, "PEM file with CAs to trust in addition to the system's."),
     setting!(object_store.upload_interval, "Longest wait of a tiered record for its upload."),
-    setting!(object_store.cleanup_interval, "Time between two deletions of unused objects."),
+    setting!(object_store.cleanup_interval, "Time between two searches for unused objects."),
+    setting!(object_store.cleanup_grace_period, "Time for which an unused object is kept."),
+    setting!(object_store.access, "What the brokers may do: full, no-delete or read-only."),
     setting!(backup.interval, "Time between scheduled backups; 0s disables them."),
     setting!(backup.retention, "Age at which scheduled backups are deleted, except the newest."),
+    setting!(
+        backup.verify_size_per_day,
+        "Daily download that verifies scheduled backups; 0: none."
+    ),
     setting!(backup.restore, "Backup from which a new cluster is restored."),
+    setting!(backup.restore_skip_corrupt, "Restore without the records of corrupt objects."),
     setting!(audit.file, "File that the audit log is appended to. Unset: stderr."),
     setting!(
         audit.level,
@@ -485,3 +517,17 @@ static OPERATIONS: &[Setting] = &[
     setting!(logging.level, "Minimum level of the log messages written to stderr."),
     setting!(logging.format, "Format of the log, one line per event."),
 ];
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn bare_number_far_below_the_default_duration_gets_a_warning() {
+        let warning = |key, text| super::find(key).expect(key).unit_warning(text);
+        let found = warning("groups.offsets_retention", "86400").expect("a warning");
+        assert!(found.ends_with("is taken as 86.4 seconds; the default is 7d"), "{found}");
+        for text in ["86400ms", "86400000", "0"] {
+            assert_eq!(warning("groups.offsets_retention", text), None, "{text}");
+        }
+        assert_eq!(warning("groups.offsets_partitions", "1"), None);
+    }
+}

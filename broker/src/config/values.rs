@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use synod_client::security::subject;
-use synod_node::config::WalBypass;
+use synod_node::config::{RequiredClaims, StoreAccess, WalBypass};
 use synod_wire::security::{Mechanism, Protocol};
 
 use super::{
@@ -44,8 +44,10 @@ parsed! {
     ReplicaSelector => ReplicaSelector::RACK_AWARE;
     LogLevel => "error, warn, info, debug or trace";
     LogFormat => "text or json";
+    StoreAccess => "full, no-delete or read-only";
     WalBypass => "auto, always or never";
     ClientAuth => "none, requested or required";
+    RequiredClaims => "comma-separated conditions such as tid=acme,groups=kafka";
     PeerTls => "off, accept, dial or require";
     Protocol => "PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL";
 }

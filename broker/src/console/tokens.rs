@@ -18,10 +18,16 @@ pub(super) fn settings(
 ) -> Result<Tokens, String> {
     let provider = config.console.oidc_client_id.as_ref().map(|id| provider(config, oauth, id));
     let oauth = oauth.clone();
+    let groups_matter = config.acl.enabled && oauth.groups_claim.is_some();
+    let has_groups = {
+        let oauth = oauth.clone();
+        move |claims: &_| synod_server::has_groups(claims, &oauth)
+    };
     Ok(Tokens {
         client,
         advertised,
         user_of: Arc::new(move |claims| synod_server::token_user(claims, &oauth)),
+        has_groups: if groups_matter { Some(Arc::new(has_groups)) } else { None },
         provider: provider.transpose()?.map(Arc::new),
     })
 }

@@ -14,12 +14,12 @@ use synod_client::{Cluster, Error};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::brokers::{BrokerError, Brokers, Setup};
 use super::clients::{Counters, Load, Partitions, silence};
-use super::proxy::Link;
-use super::scratch::Scratch;
 use super::screen::{BrokerState, PartitionView, Picture, Screen};
 use super::workload::{Workload, WorkloadError, connect};
+use crate::local_cluster::brokers::{BrokerError, Brokers, Setup};
+use crate::local_cluster::proxy::Link;
+use crate::local_cluster::scratch::Scratch;
 
 const TOPIC: &str = "demo";
 const BROKERS: u32 = 3;
@@ -148,7 +148,7 @@ struct Demo {
 /// What kept it from coming to its end; whether the cluster kept its promises tells the summary.
 pub async fn run(binary: PathBuf, plan: Plan) -> Result<Summary, DemoError> {
     let limit = plan.limit();
-    let mut scratch = Scratch::new()?;
+    let mut scratch = Scratch::new("demo")?;
     // The brokers end before their directory does.
     let played = timeout(limit, play(binary, scratch.path().into(), plan)).await;
     let mut summary = played.map_err(|_| DemoError::Late(limit))??;

@@ -10,6 +10,7 @@ use super::{Store, TIERED, TIMEOUT};
 use crate::client::block_on;
 use crate::client::transactions::record;
 use crate::mirror::Cli;
+use crate::registry::{self, Registry, order};
 
 #[test]
 fn mirror_reads_and_writes_tiered_topics_and_is_restored_paused() {
@@ -79,7 +80,7 @@ fn unsafe_recovery_keeps_tiered_records_and_the_next_backup_has_the_new_log() {
 }
 
 /// Aborts one transaction in the topic `t`, and commits another with this value.
-fn transact(cli: &Cli, value: &str) {
+pub(super) fn transact(cli: &Cli, value: &str) {
     block_on(async {
         let cluster =
             Cluster::connect(ClientConfig::new(cli.0.split(','))).await.expect("a cluster");
@@ -122,4 +123,43 @@ fn unsafe_recovery_from_one_broker_keeps_every_kind_of_state_and_tiered_transact
     assert_filled(&cli);
     transact(&cli, "after");
     assert_eq!(cli.until("consume t --exit", "after"), "before\nafter\n");
+}
+
+#[test]
+fn restored_records_decode_and_ids_that_the_backup_lacks_are_not_reused() {
+    let store = Store::new();
+    let (old, cli) = store.start(&registry::ARGS);
+    cli.run("backup create unused --wait");
+    let schemas = Registry::at(old.registry());
+    schemas.register("t-value", &order(&[]));
+    cli.run(&format!("topic create t {}", registry::VALIDATED));
+    cli.feed("produce t --encode", r#"{"id": 3}"#);
+    cli.run("backup create first --wait");
+    let mut ids = vec![1, schemas.register("lost", r#""int""#)];
+    for backup in ["unused", "first", "first"] {
+        let (restored, cli) = store.start(&[registry::ARGS[0], "--restore", backup]);
+        let id = Registry::at(restored.registry()).register("new", r#""long""#);
+        assert!(!ids.contains(&id), "{id} is one of {ids:?}");
+        ids.push(id);
+        if backup == "first" {
+            assert_eq!(cli.run("consume t -e --decode"), "{\"id\":3}\n");
+            assert!(cli.attempt("produce t", "plain").2.contains("no schema id"));
+        }
+    }
+}
+
+#[test]
+fn unsafe_recovery_that_loses_schemas_reuses_none_of_their_ids() {
+    let store = Store::new();
+    let (mut brokers, cli, _directory) =
+        store.start_three(&[registry::ARGS[0], "--set=groups.offsets_replication_factor=1"]);
+    let lost =
+        Registry::at(brokers.registry(1).expect("a ready broker")).register("lost", &order(&[]));
+    let (only_replica, others) = registry::faults::roles(&brokers);
+    let schemas = Registry::at(brokers.registry(others[0]).expect("a ready broker"));
+    brokers.kill(only_replica);
+    fs::remove_dir_all(brokers.data_dir(only_replica)).expect("a directory");
+    super::until(|| cli.attempt(&format!("cluster unsafe-recover {only_replica} --yes"), "").0);
+    assert!(schemas.register("new", r#""long""#) > lost + 1_000_000);
+    assert_eq!(schemas.get(&format!("/schemas/ids/{lost}"))["error_code"], 40403);
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::{Store, TIERED, TIMEOUT, until};
+use super::{NO_CLEANUP, Store, TIERED, TIMEOUT, until};
 use crate::support::cli::json;
 use crate::support::metrics::{sample, scrape};
 
@@ -46,7 +46,7 @@ fn verify_names_each_bad_object_and_a_full_backup_replaces_them() {
 #[test]
 fn without_the_store_producers_go_on_nothing_is_dropped_and_consumers_wait() {
     let store = Store::new();
-    let (broker, cli) = store.start(&[]);
+    let (broker, cli) = store.start(&[NO_CLEANUP]);
     cli.run(&format!("topic create t {TIERED}"));
     cli.produce("t", 0..10);
     cli.wait_until_remote("t");

@@ -12,7 +12,7 @@ use crate::support::{guarded, process};
 
 const KEYS: [&str; 2] = ["dummy-key", "dummy-secret"];
 
-struct Process(Child);
+pub(super) struct Process(pub(super) Child);
 
 impl Drop for Process {
     fn drop(&mut self) {
@@ -21,13 +21,13 @@ impl Drop for Process {
 }
 
 /// Starts MinIO with TLS.
-fn start() -> (Store, Process) {
+pub(super) fn start() -> (Store, Process) {
     let mut store = Store::new();
     let (path, address) = (
         store.directory.path(),
         TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr()).expect("a port"),
     );
-    guarded::prepare(path, "cert certs --nodes 1");
+    guarded::prepare(path, "cert certs --nodes 1 --hosts bucket.localhost");
     for (from, to) in [("node-1.pem", "public.crt"), ("node-1.key", "private.key")] {
         fs::rename(path.join("certs").join(from), path.join("certs").join(to)).expect("a file");
     }
@@ -49,6 +49,8 @@ fn start() -> (Store, Process) {
         .env("HOME", path)
         .envs(["MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD"].into_iter().zip(KEYS));
     minio.envs(["MINIO_UPDATE", "MINIO_CALLHOME_ENABLE", "MINIO_BROWSER"].map(|it| (it, "off")));
+    minio.env("MINIO_DOMAIN", "localhost");
+    minio.env("MINIO_KMS_SECRET_KEY", format!("test-key:{}=", "A".repeat(43)));
     let minio = Process(minio.spawn().expect("MinIO starts"));
     store.args = Vec::from(
         [
@@ -61,7 +63,24 @@ fn start() -> (Store, Process) {
     );
     set_credentials(&store, KEYS);
     until(|| TcpStream::connect(address).is_ok());
+    mc(&store, "ls minio/bucket");
     (store, minio)
+}
+
+pub(super) fn address(store: &Store) -> &str {
+    store.args.iter().find_map(|it| it.split_once("https://")).expect("an endpoint").1
+}
+
+/// Runs MinIO's client as the administrator of the server `minio`. It retries during the startup.
+#[track_caller]
+pub(super) fn mc(store: &Store, line: &str) -> String {
+    let mut mc = Command::new(install::mc());
+    mc.args(line.split(' ')).current_dir(&store.directory).env_clear();
+    mc.env("HOME", store.directory.path()).env("SSL_CERT_FILE", "certs/ca.pem");
+    mc.env("MC_HOST_minio", format!("https://{}@{}", KEYS.join(":"), address(store)));
+    let output = process::run(mc, b"", TIMEOUT);
+    assert!(output.status.success(), "{line}: {output:?}");
+    String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
 fn set_credentials(store: &Store, [id, secret]: [&str; 2]) {

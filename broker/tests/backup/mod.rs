@@ -1,10 +1,17 @@
-//! Backups, restores and tiered storage on live brokers. Only `minio` needs more than a directory.
+//! Backups, restores and tiered storage on live brokers. Most tests use a directory as the store.
 
+mod azurite;
+mod cleanup;
 mod combinations;
+mod corruption;
 mod faults;
 mod minio;
+mod partial;
 mod restoring;
+mod restricted_keys;
+mod s3_options;
 mod tiering;
+mod whole_topics;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,14 +31,18 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Options of `topic create` with which records leave the disk within seconds.
 const TIERED: &str = "-c remote.storage.enable=true -c local.retention.ms=1";
 
-const SETTINGS: [&str; 6] = [
+const SETTINGS: [&str; 7] = [
     "--set=groups.offsets_partitions=2",
     "--set=transactions.state_partitions=1",
     "--set=groups.initial_rebalance_delay=0ms",
     "--set=storage.retention_check_interval=1s",
     "--set=object_store.cleanup_interval=1s",
+    "--set=object_store.cleanup_grace_period=0s",
     "--kv-listen=127.0.0.1:0",
 ];
+
+/// A cleanup then runs only on request, and after a backup is deleted.
+const NO_CLEANUP: &str = "--set=object_store.cleanup_interval=1d";
 
 /// An object store, and the arguments of the brokers that use it.
 struct Store {
@@ -111,6 +122,35 @@ impl Cli {
             let topics = json(&self.run("topic list --json"));
             topics.as_array().into_iter().flatten().any(|it| it["name"] == topic && it["size"] == 0)
         });
+    }
+
+    /// Fills the topics `ordinary` and `tiered`, and creates and verifies the backup `first`.
+    fn back_up_two_topics(&self) {
+        self.run(&format!("topic create tiered {TIERED}"));
+        self.produce("tiered", 0..100);
+        self.produce("ordinary", 0..100);
+        self.wait_until_remote("tiered");
+        self.run("backup create first --wait");
+        self.run("backup verify first");
+    }
+
+    /// Compares the topics of [`Cli::back_up_two_topics`].
+    #[track_caller]
+    fn assert_has_topics_of(&self, original: &Cli) {
+        for topic in ["ordinary", "tiered"] {
+            let records = self.records(topic);
+            assert_eq!(records.len(), 100, "{topic}");
+            assert_eq!(records, original.records(topic));
+        }
+    }
+
+    /// Ignores the other findings of `doctor`, which depend on the test machine.
+    #[track_caller]
+    fn assert_store_is_healthy(&self) {
+        let (_, report, _) = self.attempt("doctor", "");
+        let findings = Vec::from_iter(report.lines().filter(|it| it.contains("object-store")));
+        let is_ok = |line: &&str| line.split_whitespace().any(|it| it == "ok");
+        assert!(!findings.is_empty() && findings.iter().all(is_ok), "{report}");
     }
 
     /// Runs the jobs of the queue `jobs`, and returns their values and delivery counts.

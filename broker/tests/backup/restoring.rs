@@ -75,6 +75,8 @@ pub(super) fn assert_filled(cli: &Cli) {
     ] {
         assert!(cli.run(command).contains(text), "{command}");
     }
+    // The queue of an earlier release is migrated in the background.
+    cli.until("queue describe jobs", "topic jobs has its jobs");
 }
 
 #[test]
@@ -168,7 +170,8 @@ fn later_backup_uploads_only_new_records_and_deleting_all_frees_the_store() {
     assert_eq!(cli.records("t"), second);
     cli.run("backup create fourth --wait");
     cli.run("backup delete second third fourth");
-    until(|| store.objects("").len() == 1);
+    let kept = ["/markers/", "/claims/", "/cleanup/"];
+    until(|| store.objects("").len() == 3 && kept.iter().all(|it| store.objects(it).len() == 1));
 }
 
 #[test]
@@ -239,8 +242,70 @@ fn commands_need_permissions_on_the_cluster() {
         "restore a --topic t",
         "delete a",
         "cancel",
+        "cleanup --dry-run",
+        "resume-retention",
         "adopt a --yes",
     ] {
         cli.fails(&format!("backup {command}"), "CLUSTER_AUTHORIZATION_FAILED");
     }
+}
+
+#[test]
+fn restore_pauses_retention_until_the_operator_has_seen_what_it_deletes() {
+    let store = Store::new();
+    let (_broker, old) = store.start(&["--set=topic_defaults.retention.ms=-1"]);
+    assert_eq!(old.run("backup resume-retention"), "retention is not paused\n");
+    old.run(&format!("topic create tiered {TIERED}"));
+    old.run("queue create jobs");
+    for topic in ["plain", "tiered", "jobs"] {
+        old.feed(&format!("produce {topic} --json"), r#"{"value":"old","timestamp":1000}"#);
+    }
+    old.wait_until_remote("tiered");
+    old.run("backup create first --wait");
+
+    let (mut broker, _) = store.start(&["--restore=first"]);
+    let changed = "retention.ms was -1 in the old cluster, and is now 604800000";
+    until(|| broker.stderr().contains(changed));
+    // The old cluster would have ended the job at once.
+    Cli(broker.kafka().into()).run("group config jobs --set share.record.max.age.ms=1000");
+    broker.kill();
+    broker.restart();
+    let new = Cli(broker.kafka().into());
+    // Records that leave the disk show that retention has been checked since.
+    new.produce("tiered", 0..1);
+    new.wait_until_remote("tiered");
+    let (_, preview, warnings) = new.attempt("backup resume-retention --dry-run --json", "");
+    assert!(warnings.contains(changed) && warnings.contains("drops the jobs"), "{warnings}");
+    assert_eq!(json(&preview)["expiring"]["plain"]["records"], 1);
+    assert_eq!(json(&preview)["expiring"]["tiered"]["records"], 1);
+    assert_eq!(sample(&scrape(&broker), "synod_retention_paused"), Some(1.0));
+    new.until("doctor", "resume-retention");
+    let counts = || ["plain", "tiered"].map(|it| new.records(it).len());
+    assert_eq!(counts(), [1, 2]);
+    assert_eq!(new.finish_jobs(), "old1 ");
+    new.run("backup resume-retention");
+    until(|| counts() == [0, 1]);
+}
+
+#[test]
+fn backups_are_listed_and_verified_without_a_cluster() {
+    let store = Store::new();
+    let (mut broker, cli) = store.start(&[]);
+    cli.produce("t", 0..10);
+    cli.run("backup create first --wait");
+    let listed = cli.run("backup list --json");
+    broker.kill();
+    let url = format!("file://{}", store.path().display());
+    let file = store.directory.path().join("synod.toml");
+    fs::write(&file, format!("object_store.url = '{url}'")).expect("a file");
+    let before = store.objects("");
+    assert_eq!(cli.run(&format!("backup list --json --store {url}")), listed);
+    cli.run(&format!("backup verify first --store-config {}", file.display()));
+    cli.fails(&format!("backup verify frist --store {url}"), "the newest are first");
+    cli.fails(&format!("backup list --store {url}/typo"), "No such file or directory");
+    cli.fails("backup list --store /plain/path", "file:///DIR");
+    cli.fails("backup list --store-config /dev/null", "does not set object_store.url");
+    assert_eq!(store.objects(""), before);
+    fs::remove_file(&store.objects("/topics/")[0]).expect("an object");
+    cli.fails(&format!("backup verify first --store {url}"), "t-0, offsets 0 to 9");
 }

@@ -48,14 +48,14 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// A small file system in memory; unmounted when dropped.
 #[derive(Debug)]
-pub(super) struct SmallDisk(PathBuf);
+pub(crate) struct SmallDisk(PathBuf);
 
 impl SmallDisk {
     fn mount(path: PathBuf) -> SmallDisk {
         SmallDisk::mount_sized(path, SIZE)
     }
 
-    pub(super) fn mount_sized(path: PathBuf, size: usize) -> SmallDisk {
+    pub(crate) fn mount_sized(path: PathBuf, size: usize) -> SmallDisk {
         fs::create_dir_all(&path).expect("a mount point");
         let size = format!("size={size}");
         run(Command::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(&path));

@@ -18,7 +18,7 @@ pub(crate) mod faults;
 mod fixtures;
 mod follower;
 mod frames;
-mod full_disk;
+pub(crate) mod full_disk;
 mod groups;
 mod growth;
 mod health;

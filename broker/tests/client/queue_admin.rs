@@ -89,6 +89,56 @@ fn queue_survives_a_restart_and_is_reset_and_deleted() {
 }
 
 #[test]
+fn peek_shows_the_sent_jobs_until_they_are_finished_and_locks_none() {
+    let broker = start(&[]);
+    synod(&broker, "queue create mail --topic letters");
+    let peeked = |line| {
+        let jobs = synod(&broker, line);
+        Vec::from_iter(jobs.as_array().expect("a list").iter().map(|job| job["value"].clone()))
+    };
+    assert_eq!(peeked("queue peek mail"), [""; 0]);
+    let sent = synod(&broker, "queue send mail first --key ann --header trace=1");
+    assert_eq!(sent, json!({"topic": "letters", "partition": 0, "offset": 0}));
+    feed(&broker, &words("queue send mail"), b"two\nlines\x1b");
+    synod(&broker, "queue send mail third");
+    assert_eq!(synod(&broker, "queue send mail later --delay 1h")["topic"], "letters.delayed");
+    until_ok(|| i16::from(synod(&broker, "queue describe mail")[0]["delayed"] != 1));
+    assert_eq!(peeked("queue peek mail --count 2"), ["first", "two\nlines\x1b"]);
+    let table = printed(&broker, &words("queue peek mail"));
+    assert!(table.lines().count() == 4 && !table.contains('\x1b'), "{table}");
+    let mut worker = Worker::join(broker.kafka(), "mail", "letters");
+    assert_eq!(worker.take(3), [(0, 2, 1)]);
+    assert_eq!(worker.ack(&[(1, 1, ACCEPT)]), 0);
+    assert_eq!(peeked("queue peek mail"), ["first", "third"]);
+
+    synod(&broker, "queue create wide --topic a --topic b --partitions 2");
+    for (topic, value) in [("b", "1"), ("a", "2"), ("b", "3")] {
+        synod(&broker, &format!("queue send wide {value} --topic {topic}"));
+    }
+    assert_eq!(peeked("queue peek wide --count 2"), ["1", "2"]);
+    for (line, reason) in [
+        ("queue send wide job", "with --topic: a, b"),
+        ("queue send mail job --topic a", "with --topic: letters"),
+        ("queue send mail", "as an argument or on standard input"),
+        ("queue send mial job", "queue mial does not exist"),
+        ("queue peek mial", "queue mial does not exist"),
+    ] {
+        let (_, message) = refused(&broker, &words(line));
+        assert!(message.contains(reason), "{line}: {message}");
+    }
+}
+
+#[test]
+fn small_number_without_a_unit_keeps_its_meaning_and_gets_a_warning() {
+    let broker = start(&[]);
+    let warnings = |line| String::from_utf8(cli::run(&broker, &words(line)).stderr).expect("text");
+    assert_eq!(warnings("queue create jobs --lock-duration 300s --backoff 0"), "");
+    let warning = warnings("queue alter jobs --backoff 300");
+    assert!(warning.contains("backoff 300 has no unit, and is taken as 0.3 seconds"), "{warning}");
+    assert_eq!(await_counts(&broker, [0; 4])["configs"]["share.retry.backoff.ms"], "300");
+}
+
+#[test]
 fn invalid_configs_are_rejected_before_any_topic_is_created() {
     let broker = start(&[
         "--set=group.share.max.delivery.count.limit=20",

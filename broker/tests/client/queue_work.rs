@@ -277,14 +277,19 @@ fn worker_reaps_orphans_as_process_1_and_lets_a_job_finish_under_timeout() {
         synod serve > broker.log 2>&1 &
         synod cluster health --wait > health.log
         synod queue create jobs > create.log
-        seq 2 | synod produce jobs
+        seq 4 | synod produce jobs
         unshare --pid --fork --mount-proc synod queue work jobs --count 1 -- sh -c '
             orphan=$(sleep 0.1 & echo $!)
             while [ -e /proc/$orphan ]; do sleep 0.05; done; echo reaped'
+        # With the /proc of the outer namespace. A zombie still accepts signals.
+        unshare --pid --fork synod queue work jobs --count 2 --json -- sh -c '
+            orphan=$(seq 30 | xargs -n 1 true; sleep 0.1 & echo $!)
+            while kill -0 $orphan 2> /dev/null; do sleep 0.05; done; exit 65' |
+            grep --count '"exit_code":65'
         timeout 600 synod queue work jobs -- sh -c '
             read -r _ _ _ timeout _ < /proc/$PPID/stat; kill $timeout; sleep 1; echo finished'
     "#;
     let directory = tempfile::tempdir().expect("a directory");
     let output = namespaces::bash(SCRIPT).current_dir(&directory).output().expect("it runs");
-    assert_eq!(output.stdout, b"reaped\nfinished\n", "{output:?}");
+    assert_eq!(output.stdout, b"reaped\n2\nfinished\n", "{output:?}");
 }

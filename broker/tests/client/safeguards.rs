@@ -30,6 +30,34 @@ fn protected_topics_are_deleted_neither_directly_nor_with_their_mirror() {
 }
 
 #[test]
+fn record_protection_rejects_trims_purges_and_deletion_until_it_is_lifted() {
+    let broker = Broker::start_with(&["--set=groups.offsets_partitions=1"]);
+    run(&broker, "topic create t -c record.protection=true");
+    run(&broker, "queue create t");
+    feed(&broker, &words("produce t"), b"a\nb\n");
+    let losses = [
+        "topic trim t --offset end",
+        "queue purge t",
+        "topic alter t --set retention.ms=1d",
+        "topic delete t --purge",
+    ];
+    for line in losses {
+        assert_fails(&broker, line, 1, "record.protection");
+    }
+    // `run` fails on the warning about a topic that follows this default.
+    run(&broker, "cluster config set log.retention.bytes=1");
+    assert_eq!(run(&broker, "consume t --exit"), "a\nb\n");
+
+    run(&broker, "topic alter t --unset record.protection");
+    run(&broker, "topic alter t.delayed --set record.protection=true");
+    assert_fails(&broker, "queue purge t", 1, "t.delayed --unset record.protection");
+    run(&broker, "topic alter t.delayed --unset record.protection");
+    for line in losses {
+        assert!(cli::run(&broker, &words(line)).status.success(), "{line}");
+    }
+}
+
+#[test]
 fn deletions_are_logged_without_acls_unless_they_change_nothing() {
     let broker = Broker::start_with(&["--log-format=json", "--set=groups.offsets_partitions=1"]);
     run(&broker, "topic create t u");
@@ -79,6 +107,24 @@ fn start_with_old_records() -> Broker {
 }
 
 #[test]
+fn apply_keeps_what_a_file_omits_of_a_protected_topic_and_then_finds_no_change() {
+    let broker = start_with_old_records();
+    run(&broker, "topic alter t --set deletion.protection=true");
+    let file = b"[topic.t]
+        partitions = 2
+        [topic.new.config]
+        record.protection = 'TRUE'
+        cleanup.policy = 'compact, delete'
+        min.cleanable.dirty.ratio = 0.50";
+    feed(&broker, &words("apply - --yes"), file);
+    let again = feed(&broker, &words("apply - --yes"), file);
+    for text in ["= deletion.protection true", "= retention.ms -1", "changes: 0"] {
+        assert!(again.contains(text), "{again}");
+    }
+    assert!(feed(&broker, &words("topic apply -f - --yes"), file).contains("2 unchanged"));
+}
+
+#[test]
 fn shorter_retention_reports_the_records_that_it_deletes() {
     let broker = start_with_old_records();
     let warns = |line: &str, expected: &str| {
@@ -123,4 +169,56 @@ fn shorter_retention_needs_confirmation_on_a_terminal() {
         assert_eq!(process::run(script, answer, Duration::from_secs(60)).status.code(), Some(code));
         assert_eq!(json(&run(&broker, "topic describe t -J"))[0]["configs"][0]["value"], value);
     }
+}
+
+#[test]
+#[ignore = "interop: needs script"]
+fn irreversible_commands_ask_only_where_a_user_sees_the_question() {
+    let broker = start_with_old_records();
+    run(&broker, "queue create q");
+    let declined = |line: &str| {
+        let mut script = Command::new("script");
+        let command = format!("{} {line}", env!("CARGO_BIN_EXE_synod"));
+        script.args(["-qec", &command, "/dev/null"]).env("SYNOD_BROKERS", broker.kafka());
+        process::run(script, b"n\n", Duration::from_secs(60))
+    };
+    for line in [
+        "topic trim t --offset end",
+        "topic add-partitions t --num 1",
+        "topic alter t --set cleanup.policy=compact",
+        "topic alter q.delayed --unset schedule.target",
+        "cluster config set log.cleanup.policy=compact",
+        "cluster decommission 1",
+        "cluster replace 1",
+        "cluster upgrade",
+        "group delete g",
+        "group offset-delete g -t t",
+        "queue delete q",
+        "queue discard q 0",
+        "queue purge q",
+        "queue redrive q",
+        "queue reset q --to-latest",
+        "transaction abort id",
+        "kv delete --prefix a",
+        "kv compact 1",
+        "lease revoke 1",
+        "user delete ann",
+        "access-key delete id",
+    ] {
+        let output = declined(line);
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(text.contains("[y/N]") && text.contains("nothing was changed"), "{line}: {text}");
+        assert_eq!(output.status.code(), Some(1), "{line}");
+    }
+    assert_eq!(run(&broker, "consume t --exit").lines().count(), 4);
+    for line in [
+        "topic alter t --set delete.retention.ms=1",
+        "queue reset q --to-latest --dry-run",
+        "topic trim t --offset 1 --yes",
+        "topic trim t --offset 2 2> /dev/null",
+        "topic trim t --offset 3 < /dev/null",
+    ] {
+        assert!(declined(line).status.success(), "{line}");
+    }
+    assert_eq!(run(&broker, "consume t --exit"), "new\n");
 }

@@ -1,5 +1,8 @@
 //! Every operation of the HTTP API, checked against the OpenAPI description and the CLI.
 
+use std::fs;
+use std::path::Path;
+
 use serde_json::{Value, json};
 
 use super::contract::Api;
@@ -14,9 +17,12 @@ const HOSTILE: &str = "--brokers=/../?a&b#'<b>\" é";
 
 #[test]
 fn every_operation_succeeds_and_matches_its_description() {
-    let broker = Broker::start_with(&ARGS);
+    let store = tempfile::tempdir().expect("a directory");
+    let url = format!("--set=object_store.url=file://{}", store.path().display());
+    let broker = Broker::start_with(&[&ARGS[..], &[&url]].concat());
     let api = Api::new(Http::new(broker.http()));
     topics(&api);
+    backups(&api, store.path());
     groups(&api, &broker);
     queues(&api, &broker);
     super::jobs::use_every_operation(&api);
@@ -30,6 +36,31 @@ fn every_operation_succeeds_and_matches_its_description() {
     deletions(&api);
     brokers(&api, &broker);
     assert_eq!(api.uncovered(), [""; 0]);
+}
+
+fn backups(api: &Api, store: &Path) {
+    api.ok("PUT /topics/saved");
+    api.call(r#"POST /topics/saved/records {"value": "a"}"#);
+    assert_eq!(api.ok(r#"PUT /backups/status {"wait": true}"#)["state"], "succeeded");
+    assert_eq!(api.ok("GET /backups")[0]["name"], "status");
+    let status = api.ok("GET /backups/status");
+    assert_eq!(status["last_backup"]["name"], "status");
+    api.ok(r#"POST /backups/status/restore {"topic": "saved", "as": "copy"}"#);
+    assert_eq!(api.call("GET /topics/copy/records").body.lines().count(), 1);
+    assert_eq!(api.ok("POST /backups/resume-retention")["paused"], false);
+    api.ok("DELETE /backups/status");
+    // A file in the place of its directory keeps the next backup from ending.
+    let topics =
+        store.join("clusters").join(status["cluster_id"].as_str().expect("an id")).join("topics");
+    fs::remove_dir_all(&topics).and_then(|()| fs::write(&topics, "")).expect("a file");
+    api.call(r#"POST /topics/saved/records {"value": "b"}"#);
+    assert_eq!(api.ok("PUT /backups/stuck")["state"], "running");
+    api.ok("POST /backups/cancel");
+    fs::remove_file(topics).expect("a file");
+    for topic in ["saved", "copy"] {
+        api.ok(&format!("DELETE /topics/{topic}"));
+        api.ok(&format!("POST /topics/{topic}/purge"));
+    }
 }
 
 fn mirrors(api: &Api) {

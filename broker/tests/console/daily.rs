@@ -12,7 +12,7 @@ use super::scene::{ARGS, eventually, open_transaction, reject_one, synod};
 use super::topics::results;
 use crate::client::block_on;
 use crate::support::broker::Broker;
-use crate::support::cli::{command_at, printed};
+use crate::support::cli::{self, command_at, printed};
 use crate::support::cluster::start_three;
 
 fn start() -> (Broker, Browser) {
@@ -79,6 +79,52 @@ fn dead_letters_need_attention_until_they_are_redriven() {
     browser.open("attention").has(&["Dead letters queue jobs"]);
     synod(&broker, &["queue", "redrive", "jobs"]);
     assert!(!browser.open("attention").shows("Dead letters"));
+}
+
+#[test]
+fn overview_and_doctor_report_a_lost_source_and_a_blocked_schedule() {
+    let (broker, browser) = start();
+    let doctor = |check: &str| {
+        let diagnosis =
+            cli::json(&String::from_utf8_lossy(&cli::run(&broker, &["doctor", "-J"]).stdout));
+        let mut findings = diagnosis["findings"].as_array().expect("a list").iter();
+        findings.find(|it| it["check"] == check).map_or(json!(null), |it| it["status"].clone())
+    };
+    let mut source = Broker::start();
+    printed(&broker, &["mirror", "create", "m", "--source", source.kafka(), "--skip-acls"]);
+    synod(&broker, &["topic", "create", "later", "--config=schedule.target=missing"]);
+    assert_eq!([doctor("mirror"), doctor("schedule")], [json!("ok"), json!(null)]);
+
+    source.kill();
+    produce(&browser.0, "later", [json!({"value": "a"})]);
+    eventually(|| doctor("mirror") == "problem" && doctor("schedule") == "problem");
+    eventually(|| {
+        let page = browser.open("");
+        ["Unhealthy:", "mirror m :", "topic later : delivery is blocked"]
+            .iter()
+            .all(|it| page.shows(it))
+    });
+
+    synod(&broker, &["topic", "alter", "later", "--set=schedule.paused=true"]);
+    synod(&broker, &["mirror", "pause", "m"]);
+    eventually(|| doctor("mirror") == "warning" && doctor("schedule") == "warning");
+}
+
+#[test]
+fn console_asks_what_the_command_would_ask_on_a_terminal() {
+    let store = tempfile::tempdir().expect("a directory");
+    let url = format!("--set=object_store.url=file://{}", store.path().display());
+    let broker = Broker::start_with(&[&url]);
+    let browser = Browser(Http::new(broker.http()));
+    let tiered = ["-cremote.storage.enable=true", "-cremote.log.delete.on.disable=true"];
+    synod(&broker, &[&["topic", "create", "t"][..], &tiered].concat());
+    let features = || synod(&broker, &["topic", "describe", "t"])[0]["features"].to_string();
+    let page = browser.open("topic-settings?name=t");
+    let form = "topic-settings?name=t&amp;setting=remote.storage.enable&amp;reset";
+    assert_eq!(browser.post(&page, form, &[]).status, 200);
+    assert!(features().contains("tiered"));
+    browser.confirm(&page, form, &[], "deletes the records in the object store");
+    assert!(!features().contains("tiered"));
 }
 
 #[test]

@@ -10,39 +10,39 @@ use serde_json::Value;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Clone)]
-pub(super) struct Http {
+pub(crate) struct Http {
     address: String,
     headers: String,
 }
 
 #[derive(Debug)]
-pub(super) struct Reply {
-    pub(super) status: u16,
+pub(crate) struct Reply {
+    pub(crate) status: u16,
     head: String,
-    pub(super) body: String,
+    pub(crate) body: String,
 }
 
 impl Http {
-    pub(super) fn new(address: &str) -> Http {
+    pub(crate) fn new(address: &str) -> Http {
         Http { address: address.into(), headers: String::new() }
     }
 
     /// A client that adds this header to each request.
-    pub(super) fn with(&self, name: &str, value: &str) -> Http {
+    pub(crate) fn with(&self, name: &str, value: &str) -> Http {
         Http { headers: format!("{}{name}: {value}\r\n", self.headers), ..self.clone() }
     }
 
-    pub(super) fn as_user(&self, user: &str, password: &str) -> Http {
+    pub(crate) fn as_user(&self, user: &str, password: &str) -> Http {
         let credentials = BASE64_STANDARD.encode(format!("{user}:{password}"));
         self.with("authorization", &format!("Basic {credentials}"))
     }
 
-    pub(super) fn get(&self, target: &str) -> Reply {
+    pub(crate) fn get(&self, target: &str) -> Reply {
         self.send("GET", target, "")
     }
 
     /// Starts a GET whose response stays open, and waits for its status.
-    pub(super) fn open(&self, target: &str) -> Streamed {
+    pub(crate) fn open(&self, target: &str) -> Streamed {
         let mut streamed = Streamed(BufReader::new(self.request("GET", target, b"")));
         assert!(streamed.line_with("HTTP/").ends_with("200 OK"), "{target}");
         streamed
@@ -61,11 +61,11 @@ impl Http {
         stream
     }
 
-    pub(super) fn send(&self, method: &str, target: &str, body: &str) -> Reply {
+    pub(crate) fn send(&self, method: &str, target: &str, body: &str) -> Reply {
         self.send_bytes(method, target, body.as_bytes())
     }
 
-    pub(super) fn send_bytes(&self, method: &str, target: &str, body: &[u8]) -> Reply {
+    pub(crate) fn send_bytes(&self, method: &str, target: &str, body: &[u8]) -> Reply {
         let mut text = String::new();
         self.request(method, target, body).read_to_string(&mut text).expect("a response in UTF-8");
         let (head, body) = text.split_once("\r\n\r\n").expect("a complete head");
@@ -75,18 +75,18 @@ impl Http {
 }
 
 /// A response that is read while it arrives.
-pub(super) struct Streamed(BufReader<TcpStream>);
+pub(crate) struct Streamed(BufReader<TcpStream>);
 
 impl Streamed {
     /// Everything up to the end of the response.
-    pub(super) fn rest(self) -> String {
+    pub(crate) fn rest(self) -> String {
         let began = Instant::now();
         let lines = self.0.lines().map(|line| line.expect("a line"));
         lines.inspect(|_| assert!(began.elapsed() < TIMEOUT, "the stream stays open")).collect()
     }
 
     /// Skips to the next line that contains `text`.
-    pub(super) fn line_with(&mut self, text: &str) -> String {
+    pub(crate) fn line_with(&mut self, text: &str) -> String {
         // Keep-alives would reset a read timeout forever.
         let began = Instant::now();
         let lines = (&mut self.0).lines().map_while(Result::ok);
@@ -96,18 +96,18 @@ impl Streamed {
 }
 
 impl Reply {
-    pub(super) fn header(&self, name: &str) -> Option<&str> {
+    pub(crate) fn header(&self, name: &str) -> Option<&str> {
         let mut headers = self.head.lines().filter_map(|line| line.split_once(": "));
         headers.find(|header| header.0.eq_ignore_ascii_case(name)).map(|header| header.1)
     }
 
     #[track_caller]
-    pub(super) fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> Value {
         serde_json::from_str(&self.body).unwrap_or_else(|error| panic!("{error}: {self:?}"))
     }
 }
 
 /// The text as a segment of a path, or as a parameter.
-pub(super) fn encoded(text: &str) -> String {
+pub(crate) fn encoded(text: &str) -> String {
     text.bytes().map(|byte| format!("%{byte:02X}")).collect()
 }

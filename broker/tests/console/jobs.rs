@@ -44,6 +44,8 @@ pub(super) fn use_every_operation(api: &Api) {
     assert_eq!([(); 2].map(|()| settle(api, "acknowledge", &last)), [200; 2]);
     assert_eq!(api.ok("POST /queues/mail/receive"), json!({"jobs": []}));
     assert_eq!(api.ok("POST /queues/mail/purge")["jobs"], 1, "the first job is still locked");
+    api.ok("DELETE /queues/mail");
+    api.ok("POST /queues/mail/undelete");
 }
 
 #[test]

@@ -78,7 +78,9 @@ fn queues(browser: &Browser, broker: &Broker) {
     let fields = [("id", "jobs"), ("ordering", "key"), ("topic", "")];
     let page = browser.submit(&browser.open("queues"), "queue-create", &fields);
     page.has(&["synod queue create jobs --ordering key", "No workers"]);
-    browser.submit(&page, "queue-alter", &[("max-deliveries", "3")]).has(&["count.limit 3"]);
+    browser.submit(&page, "queue-alter", &[("max-deliveries", "3")]).has(&[
+        "Ordering In order for each key Lock duration 30 s Delivery limit 3 First backoff None",
+    ]);
     browser.open("dead-letters?id=jobs").has(&["No dead letters"]);
     feed(broker, &["produce", "jobs", "--key", HOSTILE], b"failed job\n");
     browser.confirm(&page, "queue-reset", &[("target", "to-earliest")], "jobs 0 0 0 Unchanged");
@@ -98,7 +100,10 @@ fn queues(browser: &Browser, broker: &Broker) {
     browser
         .confirm(&failing_again(), "dead-letter-discard", &[], "not retried")
         .has(&["No dead letters"]);
-    feed(broker, &["produce", "jobs"], b"purged\n");
+    let jobs = browser.submit(&page, "queue-send", &[("value", "-purged"), ("key", HOSTILE)]);
+    jobs.has(&["synod queue send", &format!("{ESCAPED} -purged")]);
+    browser.submit(&page, "queue-send", &[("value", "later"), ("delay", "1h")]);
+    eventually(|| browser.open("queue?id=jobs").shows("Delayed 1"));
     browser.confirm(&page, "queue-purge", &[], "queue purge jobs");
     assert_eq!(printed(broker, &["queue", "work", "jobs", "-e", "--", "cat"]), "");
 

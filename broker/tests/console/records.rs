@@ -137,7 +137,6 @@ fn bad_reads_are_rejected(http: &Http) {
         ("path=id", 400, "JSON path"),
         ("isolation=none", 400, "isolation"),
         ("follow=true&until=3", 400, "cannot be combined"),
-        ("decode=true", 400, "no schema registry"),
     ] {
         assert_error(&http.get(&format!("{RECORDS}?{query}")), status, reason);
     }

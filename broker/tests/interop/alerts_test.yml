@@ -31,6 +31,18 @@ tests:
         exp_samples: [{labels: '{mirror="failing"}', value: 3}]
   - interval: 1m
     input_series:
+      - {series: 'synod_backup_retrying{job="failing"}', values: 1x70}
+      - {series: 'synod_backup_retrying{job="healthy"}', values: 0x69 1}
+      - {series: 'synod_object_store_problems{job="failing"}', values: 1x70}
+      - {series: 'synod_object_store_problems{job="healthy"}', values: 0x70}
+      - {series: 'synod_retention_paused{job="failing"}', values: 1x70}
+      - {series: 'synod_retention_paused{job="healthy"}', values: 0x50 1x20}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples: [{labels: '{job="failing"}', value: 3}]
+  - interval: 1m
+    input_series:
       - {series: 'synod_disk_stalled{instance="failing"}', values: 1x20}
       - {series: 'synod_disk_stalled{instance="healthy"}', values: 0x20}
       - {series: 'synod_disk_full{instance="failing"}', values: 1x20}
@@ -39,6 +51,14 @@ tests:
       - expr: count by (instance) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: [{labels: '{instance="failing"}', value: 2}]
+  - interval: 1m
+    input_series:
+      - {series: 'synod_object_store_missing{job="failing"}', values: 1x2}
+      - {series: 'synod_object_store_missing{job="healthy"}', values: 0x2}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{labels: '{job="failing"}', value: 1}]
   - interval: 1m
     input_series:
       - {series: 'synod_tiered_upload_lag_seconds{job="failing"}', values: 1000+60x20}

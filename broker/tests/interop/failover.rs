@@ -1,6 +1,6 @@
 //! How long clients with default settings wait when the broker that they write to dies or stops.
 //!
-//! Durations are printed, and only the guarantees are asserted. See `docs/benchmarks.md`.
+//! Durations are printed, and only the guarantees are asserted. See `docs/client-timeouts.md`.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

@@ -207,8 +207,18 @@ pub(crate) fn streams_tests() -> String {
         format!("org.apache.kafka:kafka-streams:{version}:jar:test-fixtures"),
         format!("org.apache.kafka:kafka-clients:{version}:jar:test-fixtures"),
     ];
-    let dir = once("streams-tests", &artifacts.concat(), |dir| {
-        for artifact in &artifacts {
+    with_jars("streams-tests", &artifacts)
+}
+
+/// Fetches Java's Avro. Returns a complete class path: Kafka's jars have its dependencies.
+pub(crate) fn avro() -> String {
+    with_jars("avro", &["org.apache.avro:avro:1.12.2".into()])
+}
+
+/// A class path with Kafka's jars and these artifacts.
+fn with_jars(name: &str, artifacts: &[String]) -> String {
+    let dir = once(name, &artifacts.concat(), |dir| {
+        for artifact in artifacts {
             let mut maven = Command::new("mvn");
             maven.args(["-q", "-B", "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy"]);
             maven.arg(format!("-Dartifact={artifact}"));
@@ -258,6 +268,11 @@ pub(crate) fn kubernetes() -> PathBuf {
 /// The server of MinIO.
 pub(crate) fn minio() -> PathBuf {
     conda("minio", "minio-server=2025.01.20.14.49.07", "minio").join("minio")
+}
+
+/// The client of MinIO.
+pub(crate) fn mc() -> PathBuf {
+    conda("mc", "minio-client=2025.08.13.08.35.41", "mc").join("mc")
 }
 
 /// A directory with self-contained programs from conda-forge.

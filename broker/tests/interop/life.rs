@@ -36,7 +36,7 @@ async fn the_same_after_an_upgrade_there_and_back_and_there() {
     live(Some(build_previous())).await;
 }
 
-fn build_previous() -> PathBuf {
+pub(crate) fn build_previous() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let script = format!(
         "mkdir -p target/{PREVIOUS} && git archive {PREVIOUS} | tar x -C target/{PREVIOUS} && \

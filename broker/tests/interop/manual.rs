@@ -58,13 +58,13 @@ struct Page {
 }
 
 /// A fenced block.
-struct Block {
+pub(super) struct Block {
     /// Number of the line with the opening fence.
-    line: usize,
-    language: String,
+    pub(super) line: usize,
+    pub(super) language: String,
     /// What follows `test:` in the comment before the block.
-    test: Option<String>,
-    text: String,
+    pub(super) test: Option<String>,
+    pub(super) text: String,
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn pages() -> Vec<Page> {
     files("md").into_iter().map(|(path, text)| Page { path, blocks: blocks(&text) }).collect()
 }
 
-fn blocks(page: &str) -> Vec<Block> {
+pub(super) fn blocks(page: &str) -> Vec<Block> {
     let (mut blocks, mut previous) = (Vec::new(), "");
     let mut lines = (1..).zip(page.lines());
     while let Some((line, content)) = lines.next() {
@@ -220,7 +220,7 @@ impl Block {
     }
 
     /// The first `# prints:` comment that the output does not satisfy in order, and its line.
-    fn missing_from(&self, output: &str) -> Option<(usize, &str)> {
+    pub(super) fn missing_from(&self, output: &str) -> Option<(usize, &str)> {
         let mut printed = output.lines();
         let lines = (self.line + 1..).zip(self.text.lines());
         let mut expected = lines.filter_map(|(at, it)| Some((at, it.split_once(" prints: ")?.1)));

@@ -13,7 +13,7 @@ fn the_release_artifacts_install_and_serve() {
     let mut release = Command::new(repository.join("deploy/release/release.py"));
     release.arg("--binary").arg(broker_binary()).arg("--output").arg(output.path());
     // The .rpm needs rpmbuild.
-    release.args(["--only", "archive", "deb", "wheel", "image"]);
+    release.args(["--only", "archive", "deb", "wheel", "npm", "image"]);
     assert!(release.status().expect("Python 3 is installed").success());
 
     let mut check = Command::new("sha256sum");

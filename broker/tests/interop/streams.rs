@@ -115,11 +115,16 @@ impl Answers {
 
 /// Starts the application with its state in the directory `name`.
 pub(super) fn start(world: &World, name: &str, brokers: &str, session_ms: u32) -> Program {
+    start_with(world, name, brokers, &[&format!("session.timeout.ms={session_ms}")])
+}
+
+/// As [`start`], with any settings as `KEY=VALUE`.
+pub(super) fn start_with(world: &World, name: &str, brokers: &str, settings: &[&str]) -> Program {
     let source = install::drivers().join("java/Sums.java");
     let directory = world.directory.path().join(name);
     let text = |path: &Path| path.to_str().expect("a path in UTF-8").to_owned();
     let state = text(&directory.join("state"));
-    Program::start(&directory, &[&text(&source), brokers, &state, &session_ms.to_string()])
+    Program::start(&directory, &[&[&text(&source), brokers, &state], settings].concat())
 }
 
 /// Finds the broker with a certain part.

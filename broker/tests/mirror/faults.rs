@@ -95,6 +95,35 @@ fn reversed_mirror_stops_if_its_shorter_log_has_other_records() {
 }
 
 #[test]
+fn divergence_still_stops_a_reversed_mirror_after_a_second_failover() {
+    let (_east, east) = start(&[]);
+    let (_west, west) = start(&[]);
+    east.produce("t", 0..10);
+    west.run(&format!("mirror create old --source {}", east.0));
+    west.catch_up();
+    west.run("mirror failover old --yes");
+    // A batch of the longer log begins where the shorter log ends.
+    east.produce("t", 100..105);
+    east.produce("t", 105..110);
+    west.produce("t", 200..205);
+    east.run(&format!("mirror create old --source {} --reverse", west.0));
+    east.until("mirror status old", "never got offsets 10 to 19");
+    east.run("mirror failover old --yes");
+
+    west.run("mirror delete old");
+    west.run(&format!("mirror create old --source {} --reverse", east.0));
+    west.until("mirror status old", "never got offsets 10 to 14");
+    west.fails("mirror status old", "needs attention");
+    west.fails("mirror promote old --yes --wait=60", "some partitions have stopped");
+    west.run("mirror resume old");
+    let directory = tempfile::tempdir().expect("a directory");
+    let rewind = format!("mirror rewind old t --save {}/saved", directory.path().display());
+    assert!(west.run(&rewind).starts_with("saved 5 records "));
+    west.catch_up();
+    assert_eq!(west.records("t"), east.records("t"));
+}
+
+#[test]
 fn rewind_saves_the_divergent_end_and_does_not_fetch_the_shared_records_again() {
     let ((_source, old), (target, new)) = (start(&[]), start(&[]));
     old.run("topic create t -p 2");
@@ -193,4 +222,22 @@ fn another_cluster_at_the_same_address_is_not_copied() {
     new.fails("mirror delete old --delete-topics", "--yes");
     new.run("mirror delete old --delete-topics --yes");
     new.fails("topic describe t", "UNKNOWN_TOPIC");
+}
+
+#[test]
+fn copy_with_record_protection_follows_no_trim_or_shorter_retention_and_can_be_promoted() {
+    let (_source, old) = start(&[]);
+    let (_target, new) = start(&[]);
+    old.produce("t", 0..10);
+    new.run(&format!("mirror create old --source {}", old.0));
+    new.catch_up();
+    new.run("topic alter t --set record.protection=true");
+    assert!(!new.catch_up().to_string().contains("record.protection"));
+    old.run("topic trim t --offset end");
+    old.run("topic alter t --set retention.ms=1h --set max.message.bytes=54321");
+    old.produce("t", 10..12);
+    new.until("mirror status old", "retention.ms=3600000 is not copied");
+    new.run("mirror promote old --yes --wait=60");
+    assert_eq!(new.records("t").len(), 12);
+    assert!(new.run("topic describe t").contains("54321"));
 }

@@ -41,6 +41,35 @@ fn start(more: &str) -> Broker {
 }
 
 #[test]
+fn schemas_are_registered_once_with_their_references_and_only_if_compatible() {
+    let (site, broker) = (Site::new(), start(""));
+    let record = |name: &str, field: &str| {
+        format!(
+            r#"{{"type": "record", "name": "{name}", "fields": [{{"name": "f", "type": "{field}"}}]}}"#
+        )
+    };
+    site.write("Item.avsc", &record("Item", "int"));
+    site.write("order.avsc", &record("Order", "Item"));
+    site.write("changed.avsc", &record("Order", "string"));
+    site.write("f", "[schema.'shop.orders-value']\nfile = 'order.avsc'\ncompatibility = 'full'\n");
+    let script = r#"
+        synod apply f --dry-run   # changes: 2
+        mkdir other; (cd other; synod apply ../f --yes)   # applied
+        synod apply f --dry-run   # changes: 0
+        synod schema show Item | grep '"int"'
+        (echo '[topic.new]'; sed s/order.avsc/changed.avsc/ f) > g
+        fails synod apply g --yes   # compatible with shop.orders-value
+        fails synod topic describe new
+        sed 's/order.avsc/changed.avsc/; s/full/none/' f | synod apply - --yes   # applied
+        synod schema show shop.orders-value | grep '"string"'
+        sed s/order.avsc/absent.avsc/ f > g
+        fails synod apply g --yes   # absent.avsc: No such file or directory (os error 2)
+        sed "1s/'//g" f | fails synod apply - --yes   # put a subject with dots in quotes
+    "#;
+    transcript(&site, &broker, script.trim_end());
+}
+
+#[test]
 fn file_is_applied_changed_pruned_and_exported_to_another_cluster() {
     let (site, broker) = (Site::new(), start(""));
     site.write("f", FILE);

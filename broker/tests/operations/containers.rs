@@ -107,3 +107,31 @@ fn broker_and_client_use_jks_and_pkcs12_stores() {
         done"#;
     Site::new().run(&format!("{PRELUDE}{script}"));
 }
+
+#[test]
+#[ignore = "interop: needs Java's keytool"]
+fn suitable_key_of_a_store_is_used_and_a_jks_truststore_needs_no_password() {
+    let script = r#"
+        add() {
+            openssl pkcs12 -export -in $3.pem -inkey $3.key -name $2 -out one -passout pass:secret
+            keytool -importkeystore -srckeystore one -srcstorepass secret \
+                -destkeystore $1 -deststoretype ${1#*.} -deststorepass secret
+        }
+        synod cert other --users bob
+        add broker.jks a tls/ca; add broker.jks b tls/alice
+        add broker.jks c tls/node-2; add broker.jks d tls/node-1
+        add client.pkcs12 a other/bob; add client.pkcs12 b tls/alice
+        keytool -importcert -noprompt -file tls/ca.pem -keystore ca.jks -storetype jks -storepass unused
+        export SYNOD_KAFKA_ENVIRONMENT=true SYNOD_HTTP_LISTEN=127.0.0.1:0 KAFKA_LOG_DIRS=data \
+            KAFKA_LISTENERS=SSL://127.0.0.1:0 KAFKA_SSL_CLIENT_AUTH=required \
+            KAFKA_SSL_KEYSTORE_LOCATION=broker.jks KAFKA_SSL_KEYSTORE_PASSWORD=secret \
+            KAFKA_SSL_TRUSTSTORE_LOCATION=ca.jks SYNOD_PEERS_TLS=require
+        printf '%s\n' security.protocol=SSL ssl.truststore.location=ca.jks \
+            ssl.keystore.{location=client.pkcs12,password=secret} > client
+        list() { synod cluster connections -b $(address kafka) --command-config client; }
+        serve; list | grep CN=alice; stop
+        serve --set tls.key_alias=B; fails list | grep certificate; stop
+        fails synod serve --peer-listen 127.0.0.1:0 --set tls.key_alias=e | grep 'usable keys'
+        "#;
+    Site::new().run(&format!("{PRELUDE}{script}"));
+}

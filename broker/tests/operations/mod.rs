@@ -16,3 +16,4 @@ mod kubernetes;
 mod lag;
 mod logging;
 mod machines;
+mod ownership;

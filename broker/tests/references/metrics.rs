@@ -1,6 +1,8 @@
 //! The metrics that a running broker exports.
 
 use std::collections::BTreeMap;
+use std::io::Write;
+use std::net::TcpStream;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -11,8 +13,8 @@ use crate::support::{cli, metrics};
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One metric of each set that the broker exports only once it uses the feature.
-const CONDITIONAL: [&str; 3] =
-    ["synod_kv_connections", "synod_kv_revision", "synod_peer_connected"];
+const CONDITIONAL: [&str; 4] =
+    ["synod_kv_connections", "synod_kv_revision", "synod_peer_connected", "synod_sqs_connections"];
 
 struct Family {
     kind: String,
@@ -23,8 +25,11 @@ struct Family {
 
 /// Labels appear only on samples, so the broker uses every feature before it is scraped.
 pub(crate) fn all() -> String {
+    let store = tempfile::tempdir().expect("a directory");
     let broker = Broker::start_with(&[
+        &format!("--set=object_store.url=file://{}", store.path().display()),
         "--kv-listen=127.0.0.1:0",
+        "--sqs-listen=127.0.0.1:0",
         "--set=auto_rebalance=false",
         "--set=groups.initial_rebalance_delay=0",
         "--set=groups.offsets_partitions=1",
@@ -36,10 +41,15 @@ pub(crate) fn all() -> String {
     run("consume orders --group billing --exit", b"");
     run("queue create jobs", b"");
     run("topic create later --config schedule.target=orders", b"");
+    let counting = "-c confluent.value.schema.validation=true -c schema.validation.mode=count";
+    run(&format!("topic create checked {counting}"), b"");
+    run("produce checked", b"no schema\n");
     run("kv quota locks/ 1MiB", b"");
     let source = Broker::start();
     run(&format!("mirror create old --source {}", source.kafka()), b"");
     cli::refused(&broker, &["topic", "describe", "unknown"]);
+    let mut sqs = TcpStream::connect(broker.sqs()).expect("the SQS port");
+    sqs.write_all(b"POST / HTTP/1.1\r\n\r\n").expect("a request without an operation");
     let _peer = Broker::start_with(&["--join", broker.peer()]);
 
     let deadline = Instant::now() + TIMEOUT;

@@ -14,7 +14,7 @@ use crate::support::cli::json;
 use crate::support::issuer::Issuer;
 
 /// A broker with rules, whose super user is the profile in use.
-pub(super) fn closed(settings: &str) -> (Site, Broker) {
+pub(crate) fn closed(settings: &str) -> (Site, Broker) {
     let site = Site::new();
     site.run("synod user create admin --data-dir data < password");
     let broker = site.start(&format!(

@@ -3,12 +3,14 @@
 
 mod bundle;
 mod certificates;
-mod cli;
+pub(crate) mod cli;
 mod client_certificates;
 mod logins;
 mod manual;
+mod operations;
 mod peers;
 mod permissions;
 mod ports;
+mod principals;
 mod quotas;
 pub(crate) mod site;

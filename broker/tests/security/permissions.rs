@@ -35,6 +35,39 @@ fn settings_that_copy_records_need_read_on_their_source() {
     site.run(&commands.join("\n"));
 }
 
+#[test]
+fn permissions_on_a_queue_cover_its_own_helpers_and_no_other_topic() {
+    let (site, _broker) = closed("groups.offsets_partitions=1");
+    site.run(
+        "synod user create bob < password; synod queue create other; synod topic create secret
+         synod acl allow bob -t pay -g pay -o all; synod acl allow bob -t secret -o write
+         synod topic alter secret --set errors.deadletterqueue.group.enable=true",
+    );
+    let allowed = [
+        "queue create pay",
+        "queue send pay later --delay 1h",
+        "queue send pay now",
+        "queue work pay --count 1 --user bob --password-file password -- sh -c 'exit 65' #",
+        "consume dlq.pay --count 1",
+        "queue redrive pay",
+        "queue alter pay --dead-letter-topic secret",
+    ];
+    allowed.into_iter().for_each(|command| drop(site.run(&as_bob(command))));
+    site.run("synod acl deny bob -t pay.delayed -o read; echo text | synod produce secret");
+    for command in [
+        "consume secret --exit",
+        "consume dlq.other --exit",
+        "consume pay.delayed --exit",
+        "queue create pay --topic other",
+        "queue alter pay --dead-letter-topic dlq.other",
+        "queue alter other --backoff 1s",
+        "queue delete other",
+    ] {
+        fails(&site, &as_bob(command), 1, "AUTHORIZATION_FAILED");
+    }
+    site.run(&["queue delete pay --with-topics", "queue undelete pay"].map(as_bob).join("\n"));
+}
+
 #[tokio::test]
 async fn describe_on_the_cluster_does_not_name_scheduled_or_mirrored_topics() {
     let ((site, broker), source) = (closed("groups.offsets_partitions=1"), Broker::start());

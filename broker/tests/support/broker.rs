@@ -40,7 +40,7 @@ struct Launch {
     args: Vec<String>,
     /// The hard limit of its open files, if not that of the tests.
     open_files: Option<u32>,
-    environment: Vec<(&'static str, &'static str)>,
+    environment: Vec<(&'static str, String)>,
 }
 
 impl Launch {
@@ -59,6 +59,7 @@ pub(crate) struct Addresses {
     listeners: String,
     kv: Option<String>,
     sqs: Option<String>,
+    registry: Option<String>,
 }
 
 /// How a broker ended that did not become ready.
@@ -93,7 +94,11 @@ impl Broker {
     /// As [`Broker::start_with`], for a test that lowers a memory limit of the running process. By
     /// default the allocator has reserved 1 GiB by then, to which the limit would not apply.
     pub(crate) fn start_without_reserved_memory(args: &[&str]) -> Broker {
-        let environment = vec![("MIMALLOC_ARENA_RESERVE", "32MiB")];
+        Broker::start_with_variable("MIMALLOC_ARENA_RESERVE", "32MiB", args)
+    }
+
+    pub(crate) fn start_with_variable(name: &'static str, value: &str, args: &[&str]) -> Broker {
+        let environment = vec![(name, value.into())];
         Broker::start_temporary(Launch { environment, ..Launch::with(args) })
     }
 
@@ -175,6 +180,10 @@ impl Broker {
 
     pub(crate) fn sqs(&self) -> &str {
         self.addresses.sqs.as_deref().expect("a broker with --sqs-listen")
+    }
+
+    pub(crate) fn registry(&self) -> &str {
+        self.addresses.registry.as_deref().expect("a broker with --registry-listen")
     }
 
     pub(crate) fn peer(&self) -> &str {
@@ -326,7 +335,7 @@ impl Process {
             command.env_remove(name);
         }
         let child = command
-            .envs(environment.iter().copied())
+            .envs(environment.iter().cloned())
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(stderr)
@@ -408,6 +417,7 @@ impl Addresses {
             listeners: field("listeners").unwrap_or_default(),
             kv: field("kv"),
             sqs: field("sqs"),
+            registry: field("registry"),
         })
     }
 }

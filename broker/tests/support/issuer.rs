@@ -8,7 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING as ES256, EcdsaKeyPair, KeyPair};
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// All issuers call themselves and their key alike: only the signature tells them apart.
 #[derive(Debug)]
@@ -34,10 +34,18 @@ impl Issuer {
 
     /// A token that is good for an hour.
     pub(crate) fn token(&self, user: &str) -> String {
+        self.token_with(user, &Value::Null)
+    }
+
+    /// As [`Issuer::token`], with these claims added or replaced.
+    pub(crate) fn token_with(&self, user: &str, changes: &Value) -> String {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock").as_secs();
         let header = json!({ "alg": "ES256", "kid": "one", "typ": "JWT" });
-        let claims =
+        let mut claims =
             json!({ "iss": "tests", "aud": "synod", "sub": user, "iat": now, "exp": now + 3600 });
+        for (name, value) in changes.as_object().into_iter().flatten() {
+            claims[name] = value.clone();
+        }
         let signed = [header, claims].map(|part| BASE64.encode(part.to_string())).join(".");
         let signature = self.0.sign(&SystemRandom::new(), signed.as_bytes()).expect("a signature");
         format!("{signed}.{}", BASE64.encode(signature))

@@ -142,11 +142,13 @@ fn function_name(line: &str) -> Option<&str> {
 }
 
 #[test]
-fn unsafe_lives_in_one_file() {
-    const ALLOWED: &str = "log/src/mmap.rs";
+fn unsafe_is_only_in_mappings_and_system_calls() {
+    const ALLOWED: [&str; 2] = ["log/src/mmap.rs", "log/system/src/linux/"];
     let mut violations = Vec::new();
     for File { path, text } in rust_files() {
-        if path == ALLOWED || path == "broker/tests/tidy/main.rs" {
+        if ALLOWED.iter().any(|allowed| path.starts_with(allowed))
+            || path == "broker/tests/tidy/main.rs"
+        {
             continue;
         }
         for (index, line) in text.lines().enumerate() {

@@ -15,6 +15,7 @@ mod inspection;
 mod reassignment;
 #[doc(hidden)]
 pub mod records;
+mod registry;
 #[doc(hidden)]
 pub mod reports;
 mod terminal;
@@ -41,6 +42,8 @@ pub use commands::cluster::config::OtherSettings;
 pub use commands::consume::{ConsumeArgs, GroupProtocol, Isolation};
 pub use commands::diagnostics::{Diagnostic, DiagnosticsArgs};
 pub use commands::doctor::args::DoctorArgs;
+#[doc(hidden)]
+pub use commands::doctor::findings;
 pub use commands::group::args::GroupCommand;
 pub use commands::kv::{KvCommand, LeaseCommand, LockArgs, StoreArgs, StoreCommand};
 pub use commands::mirror::MirrorCommand;
@@ -50,6 +53,7 @@ pub use commands::queue::QueueCommand;
 #[doc(hidden)]
 pub use commands::queue::pending::PendingLetters;
 pub use commands::quota::QuotaCommand;
+pub use commands::schema::SchemaCommand;
 pub use commands::topic::args::TopicCommand;
 pub use commands::transaction::TransactionCommand;
 pub use commands::user::UserCommand;
@@ -57,7 +61,10 @@ use commands::{
     acl, cluster, consume, doctor, group, produce, profile, quota, topic, transaction, user,
 };
 pub use files::atomic_file::replace_file;
+#[doc(hidden)]
+pub use files::owner::create_files_as_broker;
 pub use files::properties::{Property, read_properties};
+pub use registry::EncodeOptions;
 // The released name.
 #[doc(hidden)]
 pub use files::toml_text::toml_error as mistake_in_toml;
@@ -66,6 +73,7 @@ use futures_util::future::{BoxFuture, LocalBoxFuture};
 #[doc(hidden)]
 pub use inspection::features::TopicFeatures;
 pub use synod_client_core::text_of_file;
+
 use terminal::output;
 pub use terminal::output::escaped_json;
 #[doc(hidden)]

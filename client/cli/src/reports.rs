@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use synod_client_core::admin::{
     BrokerStatus, Outlook, QuotaEntity, ReplicaCompaction, ScheduleStatus,
 };
+use synod_client_core::consumer::ConsumerRecord;
 
 /// A topic in `topic list`.
 #[derive(Debug, Serialize)]
@@ -16,8 +17,10 @@ pub struct ListedTopic {
     pub partitions: usize,
     pub replicas: usize,
     pub internal: bool,
-    /// Bytes of one replica of each partition.
+    /// Bytes on the disk of one replica of each partition.
     pub size: Option<u64>,
+    /// The same with the records that only tiered storage has.
+    pub total_size: Option<u64>,
 }
 
 /// A topic in `topic describe`.
@@ -75,10 +78,21 @@ pub struct Queue {
     #[serde(flatten)]
     pub counts: QueueCounts,
     pub members: Vec<QueueMember>,
+    /// The members, and the clients that have used HTTP or SQS in the last two minutes.
+    pub workers: Vec<QueueWorker>,
+    /// `jobs`, `standard` or `fifo`; `None` for a plain share group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kind: Option<&'static str>,
+    /// Empty for a plain share group.
+    pub topics: Vec<QueueTopic>,
+    pub tags: BTreeMap<String, String>,
     pub partitions: Vec<QueuePartition>,
     /// The configs that the group sets; `None` in a list, and without the permission.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub configs: Option<BTreeMap<String, String>>,
+    /// The jobs that are not due yet; `None` in a list, and without Describe on the cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delayed: Option<i64>,
 }
 
 /// Record counts by state. `None` means unknown, since Kafka reports only the lag.
@@ -95,7 +109,29 @@ pub struct QueueCounts {
     pub oldest_seconds: Option<f64>,
 }
 
-/// A worker of a queue.
+/// A topic that a queue reads or writes.
+#[derive(Debug, Serialize)]
+pub struct QueueTopic {
+    pub name: String,
+    /// `jobs`, `delayed jobs` or `dead letters`.
+    pub role: &'static str,
+    /// Whether it was created for the queue.
+    pub owned: bool,
+}
+
+/// A worker of any protocol. Over HTTP and SQS, all processes of a user on one host are one.
+#[derive(Debug, Serialize)]
+pub struct QueueWorker {
+    /// `kafka`, `http`, `sqs` or `move task`.
+    pub protocol: String,
+    /// The client id of a member, and the user of any other worker.
+    pub client: String,
+    pub host: String,
+    /// The time since its last request; `None` for a member.
+    pub idle_seconds: Option<f64>,
+}
+
+/// A member of a queue's share group.
 #[derive(Debug, Serialize)]
 pub struct QueueMember {
     pub id: String,
@@ -114,6 +150,24 @@ pub struct QueuePartition {
     #[serde(flatten)]
     pub counts: QueueCounts,
     pub error: Option<String>,
+}
+
+/// The result of `queue send`. A delayed job is in the topic for those.
+#[derive(Debug, Serialize)]
+pub struct SentJob {
+    pub topic: String,
+    pub partition: i32,
+    pub offset: i64,
+}
+
+/// A job in `queue peek`. Its JSON is that of `consume --json`.
+#[derive(Debug)]
+pub struct QueueJob(pub ConsumerRecord);
+
+impl Serialize for QueueJob {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        crate::records::json::serializable(&self.0).serialize(serializer)
+    }
 }
 
 /// The result of `queue redrive`.
@@ -318,6 +372,61 @@ pub struct ListedUser {
 pub struct Credential {
     pub iterations: i32,
     pub mechanism: &'static str,
+}
+
+/// A subject in `schema list`.
+#[derive(Debug, Serialize)]
+pub struct ListedSubject {
+    pub subject: String,
+    pub versions: usize,
+    pub latest_version: u32,
+    pub latest_id: u32,
+    pub compatibility: String,
+    /// All its versions are soft-deleted.
+    pub deleted: bool,
+}
+
+/// A version in `schema versions`.
+#[derive(Debug, Serialize)]
+pub struct SchemaVersion {
+    pub version: u32,
+    pub id: u32,
+    pub guid: Option<String>,
+    pub schema_type: String,
+    pub deleted: bool,
+}
+
+/// The result of `schema show` and `schema register`. A schema that is named by its id has no
+/// subject and no version.
+#[derive(Debug, Serialize)]
+pub struct DescribedSchema {
+    pub subject: Option<String>,
+    pub version: Option<u32>,
+    pub id: u32,
+    pub guid: Option<String>,
+    pub schema_type: String,
+    pub references: Vec<synod_schemas::api::Reference>,
+    pub deleted: bool,
+    pub schema: String,
+}
+
+/// The result of `schema diff`.
+#[derive(Debug, Serialize)]
+pub struct SchemaDiff {
+    pub from: String,
+    pub to: String,
+    /// In the unified format; empty if nothing differs.
+    pub diff: String,
+}
+
+/// The result of `schema config`: the values in force.
+#[derive(Debug, Serialize)]
+pub struct SchemaSettings {
+    pub subject: Option<String>,
+    pub compatibility: String,
+    pub policy: String,
+    pub normalize: bool,
+    pub mode: String,
 }
 
 fn is_zero(count: &u64) -> bool {

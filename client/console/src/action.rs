@@ -45,9 +45,26 @@ impl Action {
     }
 
     /// Asks for confirmation if that is needed. Otherwise runs the command and goes to `next`.
+    ///
+    /// It also asks whatever the command would ask on a terminal.
     pub(crate) async fn run(self, request: &Request, next: String) -> Result<Response, Problem> {
-        let command = self.command.clone();
-        self.run_with(request, next, Box::pin(request.run(&command))).await
+        if self.asks_first(request) {
+            return Ok(self.confirmation(request).into());
+        }
+        let mut command = self.command.clone();
+        if !Self::is_confirmed(request) {
+            command = command.unconfirmed();
+        }
+        let result = match request.execute(&command).await {
+            Ok(Err(error)) if error.needs_confirmation => {
+                let warnings =
+                    html! { @for line in &error.output.warnings { p { strong { (line) } } } };
+                let action = self.destructive(error.message).preview(warnings);
+                return Ok(action.confirmation(request).into());
+            }
+            result => result.and_then(|it| it.map_err(Problem::from)),
+        };
+        self.conclude(request, next, result)
     }
 
     /// Whether the user has seen the confirmation page, so that no preview is needed.
@@ -62,12 +79,28 @@ impl Action {
         next: String,
         work: LocalBoxFuture<'_, Result<CommandOutput, Problem>>,
     ) -> Result<Response, Problem> {
-        let is_destructive = self.warning.is_some() || self.command.effect() == Effect::Destructive;
-        if (is_destructive || self.preview.is_some()) && !Self::is_confirmed(request) {
-            return Ok(self.confirmation(request, is_destructive).into());
+        if self.asks_first(request) {
+            return Ok(self.confirmation(request).into());
         }
+        self.conclude(request, next, work.await)
+    }
+
+    fn is_destructive(&self) -> bool {
+        self.warning.is_some() || self.command.effect() == Effect::Destructive
+    }
+
+    fn asks_first(&self, request: &Request) -> bool {
+        (self.is_destructive() || self.preview.is_some()) && !Self::is_confirmed(request)
+    }
+
+    fn conclude(
+        self,
+        request: &Request,
+        next: String,
+        result: Result<CommandOutput, Problem>,
+    ) -> Result<Response, Problem> {
         let command = ui::command(&request.shown(&self.command));
-        let output = match work.await {
+        let output = match result {
             Ok(output) => output,
             Err(problem) if problem.status == 401 => return Err(problem),
             Err(problem) => {
@@ -84,7 +117,8 @@ impl Action {
         request.app().notices.redirect(next, ui::notice(Tone::Good, notice))
     }
 
-    fn confirmation(self, request: &Request, is_destructive: bool) -> Page {
+    fn confirmation(self, request: &Request) -> Page {
+        let is_destructive = self.is_destructive();
         let warning = self.warning.as_deref().unwrap_or("This cannot be undone.");
         let body = html! {
             @if is_destructive { (ui::notice(Tone::Warning, html! { (warning) })) }

@@ -10,7 +10,7 @@ use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine};
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
 use tokio::sync::OnceCell;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::request::{Params, encoded, link};
 use crate::response::Problem;
@@ -18,6 +18,9 @@ use crate::tokens::{claims, time_left};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_SIZE: usize = 256 << 10;
+
+/// The longest `Retry-After` that a request waits for, in seconds.
+const RETRY_WAIT: u64 = 5;
 
 /// A provider, and the console's registration there.
 #[allow(missing_docs)]
@@ -34,7 +37,7 @@ pub struct Provider {
 }
 
 /// A successful response of the token endpoint.
-#[derive(serde::Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, serde::Deserialize)]
 pub(crate) struct Grant {
     pub(crate) access_token: String,
     pub(crate) id_token: Option<String>,
@@ -104,11 +107,27 @@ impl Provider {
         self.grant(&[("grant_type", "refresh_token"), ("refresh_token", token)]).await
     }
 
+    /// The claims at the userinfo endpoint. There are none if the provider has no such endpoint, or
+    /// if the access token is not meant for it.
+    pub(crate) async fn user_info(&self, access_token: &str) -> Result<Value, Problem> {
+        let Ok(url) = self.endpoint("userinfo_endpoint").await else { return Ok(Value::Null) };
+        self.call(url, Some(&format!("Bearer {access_token}")), None).await
+    }
+
     async fn grant(&self, fields: &[(&str, &str)]) -> Result<Grant, Problem> {
         let id = if self.client_secret.is_none() { &*self.client_id } else { "" };
         let form = link("", &[fields, &[("client_id", id)]].concat()).split_off(1);
-        let body = self.call(self.endpoint("token_endpoint").await?, Some(form)).await?;
+        let secret = self.client_secret.as_ref();
+        let pair = secret.map(|it| format!("{}:{}", encoded(&self.client_id), encoded(it)));
+        let basic = pair.map(|it| format!("Basic {}", BASE64_STANDARD.encode(it)));
+        let url = self.endpoint("token_endpoint").await?;
+        let body = self.call(url, basic.as_deref(), Some(form)).await?;
+        let is_temporary = matches!(
+            body["error"].as_str(),
+            Some("temporarily_unavailable" | "server_error" | "slow_down")
+        );
         match body["error_description"].as_str().or(body["error"].as_str()) {
+            Some(error) if is_temporary => Err(self.failure(error)),
             Some(error) => Err(rejection(error)),
             None => serde_json::from_value(body).map_err(|_| self.failure("it has sent no token")),
         }
@@ -119,27 +138,41 @@ impl Provider {
             let url =
                 format!("{}/.well-known/openid-configuration", self.issuer.trim_end_matches('/'));
             let metadata =
-                Some(self.call(&url, None).await?).filter(|it| it["issuer"] == *self.issuer);
-            metadata
-                .ok_or_else(|| self.failure("its discovery document does not match oauth.issuer"))
+                Some(self.call(&url, None, None).await?).filter(|it| it["issuer"] == *self.issuer);
+            metadata.ok_or_else(|| {
+                self.failure("its discovery document is missing, or does not match oauth.issuer")
+            })
         };
         let url = self.metadata.get_or_try_init(discover).await?[name].as_str();
         url.filter(|it| it.starts_with("https://") || self.issuer.starts_with("http://"))
             .ok_or_else(|| self.failure(format!("it has no {name} with TLS")))
     }
 
-    async fn call(&self, url: &str, form: Option<String>) -> Result<Value, Problem> {
-        let secret = self.client_secret.as_ref().filter(|_| form.is_some());
-        let pair = secret.map(|it| format!("{}:{}", encoded(&self.client_id), encoded(it)));
-        let basic = pair.map(|it| format!("Basic {}", BASE64_STANDARD.encode(it)));
+    /// Returns the response's JSON, or null if it has none. An overloaded provider gets a second
+    /// attempt, and its error is never taken for a rejection of the user.
+    async fn call(
+        &self,
+        url: &str,
+        authorization: Option<&str>,
+        form: Option<String>,
+    ) -> Result<Value, Problem> {
         let call = async {
-            let (head, body) =
-                self.http.call(&url.parse()?, basic.as_deref(), form).await?.into_parts();
-            let json = serde_json::from_slice(&synod_http::read(body, RESPONSE_SIZE).await?).ok();
-            let json = json.filter(|_| !head.status.is_server_error());
-            Ok::<_, synod_http::Error>(
-                json.ok_or(format!("unexpected response with status {}", head.status))?,
-            )
+            let url = url.parse()?;
+            let send = || self.http.call(&url, authorization, form.clone());
+            let mut response = send().await?;
+            if let Some(delay) = retry_delay(&response) {
+                sleep(delay).await;
+                response = send().await?;
+            }
+            let status = response.status();
+            if status.is_server_error()
+                || status.is_redirection()
+                || matches!(status.as_u16(), 408 | 429)
+            {
+                return Err(format!("it responded with {status}; try again later").into());
+            }
+            let body = synod_http::read(response.into_body(), RESPONSE_SIZE).await?;
+            Ok::<Value, synod_http::Error>(serde_json::from_slice(&body).unwrap_or_default())
         };
         timeout(TIMEOUT, call)
             .await
@@ -160,6 +193,14 @@ impl fmt::Debug for Provider {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.issuer)
     }
+}
+
+/// Only a request that was not processed is repeated, because codes and tokens may be single-use.
+fn retry_delay<B>(response: &hyper::Response<B>) -> Option<Duration> {
+    let header = response.headers().get("retry-after");
+    let seconds = header.and_then(|it| it.to_str().ok()?.parse().ok()).unwrap_or(1);
+    let is_overloaded = matches!(response.status().as_u16(), 429 | 503);
+    (is_overloaded && seconds <= RETRY_WAIT).then(|| Duration::from_secs(seconds))
 }
 
 fn hash(purpose: &str, secret: &str) -> String {

@@ -11,7 +11,8 @@ use synod_client::ClientConfig;
 
 use crate::oidc::Provider;
 
-type UserOf = dyn Fn(&Value) -> Result<(String, Vec<String>), &'static str> + Send + Sync;
+type UserOf = dyn Fn(&Value) -> Result<(String, Vec<String>), String> + Send + Sync;
+type HasGroups = dyn Fn(&Value) -> bool + Send + Sync;
 
 /// How the console uses tokens.
 #[derive(Clone)]
@@ -22,6 +23,8 @@ pub struct Tokens {
     pub advertised: Vec<String>,
     /// The user and the groups in a token's claims, if it is meant for the cluster.
     pub user_of: Arc<UserOf>,
+    /// Whether claims say that the user is in a group. `None`: groups have no effect.
+    pub has_groups: Option<Arc<HasGroups>>,
     /// Where browsers get a token.
     pub provider: Option<Arc<Provider>>,
 }
@@ -36,6 +39,12 @@ impl fmt::Debug for Tokens {
 pub(crate) fn claims(token: &str) -> Option<Value> {
     let encoded = token.split('.').nth(1)?.trim_end_matches('=');
     serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(encoded).ok()?).ok()
+}
+
+/// A name for people to read, since the user name is often a random id.
+pub(crate) fn display_name(claims: &Value) -> Option<&str> {
+    let names = ["name", "preferred_username", "email"].map(|it| claims[it].as_str());
+    names.into_iter().flatten().find(|it| !it.trim().is_empty())
 }
 
 /// `None`: the token has expired.

@@ -1,4 +1,4 @@
-//! HTTP/1.1 GET requests, with TLS, proxies and redirects. Callers set their own timeouts.
+//! HTTP/1.1 requests, with TLS, proxies and redirects. Callers set their own timeouts.
 
 use std::io;
 use std::sync::Arc;
@@ -84,6 +84,22 @@ impl Client {
         authorization: Option<&str>,
         form: Option<String>,
     ) -> Result<Response<Incoming>> {
+        let body = form.map(|form| ("application/x-www-form-urlencoded", form));
+        self.exchange(url, authorization, body).await
+    }
+
+    /// Sends one POST request with a JSON text.
+    pub async fn post_json(&self, url: &Uri, json: String) -> Result<Response<Incoming>> {
+        self.exchange(url, None, Some(("application/json", json))).await
+    }
+
+    /// A body comes with its content type.
+    async fn exchange(
+        &self,
+        url: &Uri,
+        authorization: Option<&str>,
+        body: Option<(&str, String)>,
+    ) -> Result<Response<Incoming>> {
         let (host, port) = address(url)?;
         let tls = match is_https(url) {
             true => Some((TlsConnector::from(self.tls.clone()?), host.to_owned().try_into()?)),
@@ -105,11 +121,10 @@ impl Client {
         if let Some(authorization) = authorization {
             request.headers_mut().insert(header::AUTHORIZATION, authorization.parse()?);
         }
-        if let Some(form) = form {
-            (*request.method_mut(), *request.body_mut()) = (Method::POST, form);
-            request
-                .headers_mut()
-                .insert(header::CONTENT_TYPE, "application/x-www-form-urlencoded".parse()?);
+        if let Some((content_type, text)) = body {
+            *request.method_mut() = Method::POST;
+            *request.body_mut() = text;
+            request.headers_mut().insert(header::CONTENT_TYPE, content_type.parse()?);
         }
         let stream = match tls {
             None => Stream::Left(tcp),

@@ -22,6 +22,8 @@ pub enum BackupCommand {
         backup: String,
         topic: String,
         name: String,
+        #[serde(default)]
+        skip_corrupt: bool,
     },
     /// Returns the [`JobStatus`].
     CancelArchiveJob,
@@ -29,6 +31,9 @@ pub enum BackupCommand {
     VerifyBackup {
         backup: String,
         from: VerifyPosition,
+        /// No earlier part had a problem.
+        #[serde(default)]
+        intact_so_far: bool,
     },
     DeleteBackup {
         backup: String,
@@ -36,6 +41,37 @@ pub enum BackupCommand {
     },
     /// Takes over the backups and objects of a cluster that no longer exists.
     AdoptCluster(String),
+    /// Returns the [`CleanupReport`], or `null` if the command must be repeated to get it.
+    CleanObjectStore(CleanupRequest),
+    /// Ends the pause of retention that follows the restore of a cluster.
+    ResumeRetention,
+}
+
+/// One pass of the cleanup.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CleanupRequest {
+    /// Distinguishes a new request from a repeated one.
+    pub id: u64,
+    pub dry_run: bool,
+    /// Also lists the partitions that have not changed.
+    pub full: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CleanupReport {
+    /// Those that had unused objects.
+    pub directories: Vec<CleanedDirectory>,
+    /// Why other objects were kept, although they may be unused.
+    pub problems: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CleanedDirectory {
+    pub name: String,
+    /// Objects that were deleted, or would be without the dry run.
+    pub deleted: u64,
+    /// Unused objects whose grace period has not passed.
+    pub waiting: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,9 +87,12 @@ pub struct BackupInfo {
     /// Of all its records, including those that it shares with other backups.
     pub bytes: u64,
     pub scheduled: bool,
-    /// Why its entry in the store cannot be read.
+    /// Why it cannot be read from the store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// Set for a partial backup: a short list of the partitions whose records it lacks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lacks: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,6 +119,9 @@ pub struct JobStatus {
     pub problem: Option<String>,
     /// What the operator should know about the result.
     pub notes: Vec<String>,
+    /// It has failed to make a complete backup, and has made a partial one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,11 +130,21 @@ pub struct ArchiveStatus {
     /// `object_store.url` and `backup.interval` of the responding broker.
     pub url: Option<String>,
     pub interval_ms: Option<u64>,
+    /// Its `object_store.access`.
+    #[serde(default)]
+    pub access: String,
+    /// The newest one that is neither partial nor known to be corrupt.
     pub last_backup: Option<BackupInfo>,
     /// The running job and the latest others, the newest first.
     pub jobs: Vec<JobStatus>,
     /// The tiered topics, with their bytes in the store.
     pub tiered: Vec<(String, u64)>,
+    /// Corrupt backups, unreadable tiered records and a blocked cleanup, each with its remedy.
+    #[serde(default)]
+    pub problems: Vec<String>,
+    /// Set while retention is paused after a restore: what to check before resuming it.
+    #[serde(default)]
+    pub paused_retention: Option<Vec<String>>,
 }
 
 /// The index of a partition among all of a backup, and an offset in it.
@@ -105,6 +157,9 @@ pub struct Verified {
     pub total_bytes: u64,
     /// Each names a partition, offsets and an object.
     pub problems: Vec<String>,
+    /// The records that a partial backup never had.
+    #[serde(default)]
+    pub lacks: Vec<String>,
     /// `None` at the end of the backup.
     pub next: Option<VerifyPosition>,
 }

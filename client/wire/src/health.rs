@@ -56,6 +56,8 @@ pub enum MetadataFault {
     Stale,
     /// The cluster needs its vote, and it is not a voter yet.
     NotVoting,
+    /// The metadata lists tiered topics, and it has no object store.
+    NoObjectStore,
     /// Something that this version does not know.
     #[serde(other)]
     Other,
@@ -70,6 +72,10 @@ impl fmt::Display for MetadataFault {
             }
             Self::NotVoting => {
                 "this broker does not vote on the metadata yet; stop no other broker until it does"
+            }
+            Self::NoObjectStore => {
+                "the cluster has tiered topics, but object_store.url is not set on this broker, so \
+                 it can neither read nor upload their records; set it and restart the broker"
             }
             Self::Other => "this broker reports a metadata fault that this version does not know",
         })

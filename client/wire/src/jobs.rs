@@ -38,7 +38,7 @@ pub fn delay_topic(topic: &str) -> String {
 }
 
 /// A share group, and one of its topics.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Queue {
     pub group: String,
     pub topic: String,
@@ -77,6 +77,8 @@ pub struct ReceiveOptions {
     pub wait_ms: u64,
     /// A receive with the id of a recent one gets the jobs that this still holds.
     pub attempt_id: Option<u64>,
+    /// In an ordered queue, a job may come with its successors. The worker keeps their order.
+    pub takes_runs: bool,
 }
 
 /// A locked job.
@@ -106,6 +108,10 @@ pub enum Outcome {
     Extend {
         lock_ms: Option<u64>,
     },
+    /// As `Accept`. In an unordered queue it also applies after a later delivery.
+    Delete,
+    /// The job has not reached the worker, so its delivery is not counted.
+    Unused,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -128,6 +134,9 @@ pub enum JobError {
     Denied(ErrorCode),
     #[error("{0}")]
     Invalid(String),
+    /// A request for which Kafka has a more exact code than `INVALID_REQUEST`.
+    #[error("{1}")]
+    Rejected(ErrorCode, String),
     #[error(transparent)]
     Receipt(#[from] ReceiptError),
     /// A quota or a memory limit is reached.
@@ -143,7 +152,7 @@ impl JobError {
     pub fn code(&self) -> ErrorCode {
         match self {
             JobError::NoQueue(_) => ErrorCode::GROUP_ID_NOT_FOUND,
-            JobError::Denied(code) => *code,
+            JobError::Denied(code) | JobError::Rejected(code, _) => *code,
             JobError::Invalid(_) => ErrorCode::INVALID_REQUEST,
             JobError::Receipt(_) => ErrorCode::INVALID_RECORD_STATE,
             JobError::Throttled(_) => ErrorCode::THROTTLING_QUOTA_EXCEEDED,

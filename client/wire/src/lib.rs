@@ -73,6 +73,8 @@ pub mod messages;
 pub mod mirror;
 pub mod modern_groups;
 pub mod offsets_topic;
+#[doc(hidden)]
+pub mod queues;
 pub mod re2;
 pub mod schedule;
 pub mod security;
@@ -86,6 +88,8 @@ mod error_code;
 mod frame;
 mod message;
 mod partitioner;
+#[doc(hidden)]
+pub mod protection;
 mod reader;
 mod records;
 mod schema;

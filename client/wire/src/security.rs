@@ -14,6 +14,11 @@ pub const MATCH: i8 = 2;
 /// The name of the one resource of the type [`ResourceType::Cluster`].
 pub const CLUSTER_NAME: &str = "kafka-cluster";
 
+/// The principal that replaces the groups of a token which does not list them. Every ACL that
+/// denies a group applies to it. It has no type, so no ACL can allow it anything.
+#[doc(hidden)]
+pub const UNKNOWN_GROUPS: &str = "UnknownGroups";
+
 /// Declares an enum whose variants have a number on the wire and a name. Brokers store variants by
 /// their place, so new ones go last.
 macro_rules! coded {

@@ -1,5 +1,6 @@
 //! The object that describes all of a backup.
 
+use std::fmt;
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
@@ -20,6 +21,31 @@ pub struct Contents {
     pub records: Vec<MetadataRecord>,
     /// The first producer id that was free.
     pub producer_id_end: u64,
+    /// The settings of a topic that sets none. Release 0.3.0 did not save them.
+    #[serde(default)]
+    pub topic_defaults: ConfigMap,
+    /// Empty unless the backup is partial.
+    #[serde(default)]
+    pub lacks: Vec<Lack>,
+}
+
+/// Records of the cut that a partial backup does not have.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lack {
+    /// The topic's name.
+    pub topic: String,
+    /// The partition's index.
+    pub partition: u32,
+    /// Which records, and why.
+    pub detail: String,
+    /// Whether the saved partition ends before the cut.
+    pub ends_early: bool,
+}
+
+impl fmt::Display for Lack {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}: {}", self.topic, self.partition, self.detail)
+    }
 }
 
 /// A topic in a backup.
@@ -56,8 +82,13 @@ impl SavedPartition {
         self.tiered_end.max(self.position.start)..self.position.end
     }
 
+    /// The records that a restore leaves in the store.
+    pub(crate) fn tiered(&self) -> Option<Extent> {
+        self.within(self.position.start..self.tiered_end)
+    }
+
     pub(crate) fn size(&self) -> u64 {
-        self.root.as_ref().map_or(0, |it| it.size)
+        self.root.as_ref().map_or(0, |root| root.size)
     }
 
     /// The part of its records within these offsets.
@@ -69,12 +100,14 @@ impl SavedPartition {
 impl Contents {
     pub(crate) fn topic(&self, name: &str) -> Result<&SavedTopic> {
         let missing = || Fault::Rejected(format!("the backup has no topic {}", shown(name)));
-        self.topics.iter().find(|it| it.name == name).ok_or_else(missing)
+        self.topics.iter().find(|topic| topic.name == name).ok_or_else(missing)
     }
 
     /// All partitions, with their indexes.
     pub fn partitions(&self) -> impl Iterator<Item = (&SavedTopic, u32, &SavedPartition)> {
         let topics = self.topics.iter();
-        topics.flat_map(|topic| (0..).zip(&topic.partitions).map(move |(at, it)| (topic, at, it)))
+        topics.flat_map(|topic| {
+            (0..).zip(&topic.partitions).map(move |(at, saved)| (topic, at, saved))
+        })
     }
 }

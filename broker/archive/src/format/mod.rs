@@ -1,14 +1,16 @@
 //! The stored format, which `docs/internals/object-store.md` specifies. Every later release must
 //! read it, so a field may be added only with a default, and any other change needs a new version.
 
+mod claims;
 mod contents;
 mod data;
 pub(crate) mod names;
 
 use bytes::Bytes;
-pub use contents::{Contents, SavedPartition, SavedTopic};
+pub(crate) use claims::{Adoptions, Claims, Root};
+pub use contents::{Contents, Lack, SavedPartition, SavedTopic};
 pub use data::Data;
-pub(crate) use data::{encode_data, headers};
+pub(crate) use data::{EMPTY_HEAD, decode_head, encode_data, headers};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -36,7 +38,7 @@ pub fn decode<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<T> {
     let head: Versioned<serde::de::IgnoredAny> =
         serde_json::from_slice(bytes).map_err(malformed)?;
     check_version(name, head.format)?;
-    serde_json::from_slice(bytes).map(|it: Versioned<T>| it.value).map_err(malformed)
+    serde_json::from_slice(bytes).map(|object: Versioned<T>| object.value).map_err(malformed)
 }
 
 fn check_version(name: &str, version: u32) -> Result {

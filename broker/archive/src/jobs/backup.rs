@@ -1,149 +1,174 @@
 //! Makes a backup: the cut, the uploads, the contents, and last the entry.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures_util::future::try_join;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use synod_log::PartitionKey;
 use synod_node::controller::archive::JobStep;
-use synod_node::kafka_config::{ConfigView, TopicConfig};
+use synod_node::kafka_config::TopicConfig;
 use synod_node::metadata::archive::Backup;
-use synod_node::metadata::mirror::{Mirror, MirrorChange};
-use synod_node::metadata::record::ConfigScope;
-use synod_node::metadata::{MetadataImage, MetadataRecord, TopicImage, is_internal};
+use synod_node::metadata::{CLAIMS_LEVEL, TopicId, is_internal};
+use synod_node::partition::Position;
 use synod_wire::backup::BackupInfo;
 
+use super::Run;
+use super::contents::{Outcome, contents, summary};
 use super::cut::{self, Cut};
-use super::{Run, Transfer};
-use crate::fault::Result;
-use crate::format::{self, Contents, SavedPartition, SavedTopic, names};
+use super::transfer::Transfer;
+use crate::fault::{Fault, Result};
+use crate::format::{self, Contents, SavedPartition, names};
 use crate::peers::Request;
+
+/// The periods before each new cut, if the last one could not be saved whole. Together they outlast
+/// a failover. Each cut uploads only what the one before has left.
+const RECUT_PERIODS: [u64; 4] = [1, 2, 4, 8];
+
+/// The one cause of a partial backup that a new cut cannot remove.
+const CORRUPT: &str = "tiered objects are corrupt";
 
 impl Run<'_> {
     pub(super) async fn back_up(&self, name: &str, scheduled: bool) -> Result {
-        let (archive, id) = (self.archive, self.status.borrow().id);
-        let decided =
-            || archive.image().catalog().backups.iter().find(|it| it.info.id == id).cloned();
+        let archive = self.archive;
+        let id = self.status.borrow().id;
+        let decided = || archive.image().catalog().backup(id).cloned();
         if decided().is_none() {
-            let info = BackupInfo {
-                name: name.into(),
-                cluster_id: archive.cluster_id(),
-                id,
-                scheduled,
-                ..Default::default()
-            };
+            let cluster_id = archive.cluster_id();
+            let info =
+                BackupInfo { name: name.into(), cluster_id, id, scheduled, ..Default::default() };
             self.step(JobStep::AddBackup(Arc::new(self.upload(info).await?))).await?;
             archive.expect(|| decided().is_some()).await?;
         }
-        if let Some(backup) = decided() {
-            archive.put_as(names::entry(&backup.info), vec![format::encode(&backup)]).await?;
-            let mut status = self.status.borrow_mut();
-            (status.done_bytes, status.total_bytes) = (backup.info.bytes, backup.info.bytes);
+        let backup = decided().ok_or_else(|| Fault::Rejected("it was deleted".into()))?;
+        archive.put_as(names::entry(&backup.info), vec![format::encode(&backup)]).await?;
+        if archive.image().has_level(CLAIMS_LEVEL) {
+            // Other clusters then find the backup without a listing. The next cleanup retries.
+            drop(archive.publish_claims().await);
         }
-        Ok(())
+        let mut status = self.status.borrow_mut();
+        status.done_bytes = backup.info.bytes;
+        status.total_bytes = backup.info.bytes;
+        status.partial = backup.info.lacks.is_some();
+        match &backup.info.lacks {
+            None => Ok(()),
+            Some(lacks) => Err(Fault::Outdated(format!(
+                "it lacks records of {lacks}, and is kept as a partial backup"
+            ))),
+        }
     }
 
     async fn upload(&self, info: BackupInfo) -> Result<Backup> {
         let archive = self.archive;
-        archive.check_store().await?;
-        self.step(JobStep::HoldCompaction(true)).await?;
-        let cut = cut::take(archive, self.round).await?;
-        let view = ConfigView {
-            image: &cut.image,
-            statics: &archive.statics,
-            broker: archive.calls.broker(),
-        };
-        let (compacted, others): (Vec<_>, Vec<_>) =
-            cut.image.topics().partition(|it| TopicConfig::new(it, &view).compact);
-        let mut all = Vec::from_iter(compacted.into_iter().flat_map(|it| transfers(&cut, it)));
-        let compacted_count = all.len();
-        all.extend(others.into_iter().flat_map(|it| transfers(&cut, it)));
-        self.plan(&all);
-        let mut saved = BTreeMap::from_iter(self.transfer_all(&all[..compacted_count]).await?);
-        self.step(JobStep::HoldCompaction(false)).await?;
-        saved.extend(self.transfer_all(&all[compacted_count..]).await?);
-        let contents = contents(&cut, saved);
+        let (time_ms, contents) = self.save_best_cut().await?;
         let prefix = format!("{}/{}.", names::directory(&info.cluster_id, "contents"), info.id);
-        let visible = contents.topics.iter().filter(|it| !is_internal(&it.name));
+        let visible = contents.topics.iter().filter(|topic| !is_internal(&topic.name));
         let info = BackupInfo {
-            time_ms: cut.time_ms,
+            time_ms,
             topics: visible.clone().count() as u64,
-            partitions: visible.map(|it| it.partitions.len() as u64).sum(),
-            bytes: contents.partitions().map(|it| it.2.size()).sum(),
+            partitions: visible.map(|topic| topic.partitions.len() as u64).sum(),
+            bytes: contents.partitions().map(|(.., saved)| saved.size()).sum(),
+            lacks: summary(&contents.lacks),
             ..info
         };
-        Ok(Backup { info, contents: archive.put(&prefix, vec![format::encode(&contents)]).await? })
+        let stored = archive.put(&prefix, vec![format::encode(&contents)]).await?;
+        self.note_missing(&Vec::from_iter(contents.lacks.iter().map(ToString::to_string)));
+        Ok(Backup { info, contents: stored })
     }
-}
 
-/// The uploads of a topic's partitions that have records.
-fn transfers<'a>(cut: &'a Cut, topic: &TopicImage) -> impl Iterator<Item = Transfer> + use<'a> {
-    let id = topic.id;
-    let positions = cut.positions.range(id.partition(0)..=id.partition(u32::MAX));
-    positions.filter(|(_, it)| it.start < it.end).map(move |(key, it)| Transfer {
-        key: *key,
-        request: Request::Save(id, key.partition, it.clone()),
-        offsets: it.start..it.end,
-        size: it.local_size,
-    })
-}
-
-fn contents(
-    Cut { image, positions, .. }: &Cut,
-    mut saved: BTreeMap<PartitionKey, SavedPartition>,
-) -> Contents {
-    let topics = image.topics().map(|topic| {
-        let id = topic.id;
-        // Tiering may have been enabled since the cut, but a restore has the settings of the cut.
-        let is_tiered = topic.configs.get("remote.storage.enable").is_some_and(|it| it == "true");
-        let partitions =
-            positions.range(id.partition(0)..=id.partition(u32::MAX)).map(|(key, it)| {
-                let empty = || SavedPartition {
-                    position: it.clone(),
-                    root: None,
-                    tiered_end: 0,
-                    origin: id,
-                };
-                let saved = saved.remove(key).unwrap_or_else(empty);
-                SavedPartition { tiered_end: if is_tiered { saved.tiered_end } else { 0 }, ..saved }
-            });
-        SavedTopic {
-            id,
-            name: topic.name.to_string(),
-            configs: topic.configs.clone(),
-            replication_factor: topic.partitions.first().map_or(1, |it| it.target().len()),
-            partitions: partitions.collect(),
+    /// Returns the first cut that is saved whole, or else the last one, with its time.
+    async fn save_best_cut(&self) -> Result<(i64, Contents)> {
+        let archive = self.archive;
+        let mut delays = RECUT_PERIODS.into_iter();
+        loop {
+            archive.check_store().await?;
+            self.step(JobStep::HoldCompaction(true)).await?;
+            let cut = cut::take(archive, self.round).await?;
+            let contents = self.save_cut(&cut).await?;
+            let mut curable = contents.lacks.iter().filter(|lack| !lack.detail.ends_with(CORRUPT));
+            let Some(lack) = curable.next() else { return Ok((cut.time_ms, contents)) };
+            match delays.next() {
+                Some(periods) => {
+                    tracing::info!("a backup would lack records of {lack}; taking a new cut");
+                    if !lack.ends_early {
+                        self.note("the first cut could not be saved, so it has a later one".into());
+                    }
+                    archive.sleep(periods * archive.limits.period_ms).await;
+                }
+                None if cut.image.has_level(CLAIMS_LEVEL) => return Ok((cut.time_ms, contents)),
+                None => return Err(Fault::Outdated(format!("it would lack records of {lack}"))),
+            }
         }
-    });
-    Contents {
-        topics: topics.collect(),
-        records: records(image),
-        producer_id_end: image.producer_id_end(),
     }
-}
 
-/// The metadata that belongs neither to brokers nor to the placement of partitions.
-fn records(image: &MetadataImage) -> Vec<MetadataRecord> {
-    let mut records = Vec::from_iter(image.security().changes().into_iter().map(Into::into));
-    for (name, value) in image.default_configs().clone() {
-        records.push(MetadataRecord::ConfigSet { resource: ConfigScope::AllBrokers, name, value });
+    async fn save_cut(&self, cut: &Cut) -> Result<Contents> {
+        let view = self.archive.configs(&cut.image);
+        let mut compacted = Vec::new();
+        let mut others = Vec::new();
+        for topic in cut.image.topics() {
+            let group =
+                if TopicConfig::new(topic, &view).compact { &mut compacted } else { &mut others };
+            group.extend(cut.positions.range(topic.id.partition(0)..=topic.id.partition(u32::MAX)));
+        }
+        // A log that its application trims is short, and its next deletion waits for the upload.
+        others.sort_by_key(|(_, position)| position.end.saturating_sub(position.start));
+        self.expect_bytes(cut.positions.values().map(|position| position.local_size).sum());
+        let save_compacted = async {
+            let outcomes = self.save_all(compacted).await?;
+            self.step(JobStep::HoldCompaction(false)).await.map(|()| outcomes)
+        };
+        let (compacted, others) = try_join(save_compacted, self.save_all(others)).await?;
+        Ok(contents(&view, compacted.into_iter().chain(others).collect()))
     }
-    for group in image.configured_groups() {
-        let configs = image.group_configs(group).clone();
-        records.push(MetadataRecord::GroupConfigured { group: group.to_string(), configs });
+
+    async fn save_all(
+        &self,
+        all: Vec<(&PartitionKey, &Position)>,
+    ) -> Result<Vec<(PartitionKey, Outcome)>> {
+        let saves =
+            stream::iter(all).map(async |(key, cut)| Ok((*key, self.save(*key, cut).await?)));
+        saves.buffer_unordered(self.concurrency()).try_collect().await
     }
-    for mirror in image.mirrors() {
-        records.push(
-            MirrorChange::MirrorSet(Arc::new(Mirror { is_paused: true, ..Mirror::clone(mirror) }))
-                .into(),
-        );
+
+    async fn save(&self, key: PartitionKey, cut: &Position) -> Result<Outcome> {
+        let topic = TopicId::of(key);
+        if cut.start >= cut.end {
+            let empty =
+                SavedPartition { position: cut.clone(), root: None, tiered_end: 0, origin: topic };
+            return Ok(Outcome::Whole(empty));
+        }
+        let request = Request::Save(topic, key.partition, cut.clone());
+        let whole = Transfer { key, request, offsets: cut.start..cut.end, size: cut.local_size };
+        let reason = match self.transfer(&whole).await {
+            Err(Fault::Outdated(reason) | Fault::Corrupt(reason)) => reason,
+            result => return Ok(self.with_known_corruption(key, result?)),
+        };
+        if !self.archive.image().has_level(CLAIMS_LEVEL) {
+            return Ok(Outcome::Failed(reason));
+        }
+        let request = Request::SaveRemaining(topic, key.partition, cut.clone());
+        Ok(match self.transfer(&Transfer { request, size: 0, ..whole }).await {
+            Ok(saved) if saved.position.start > cut.start => {
+                let detail =
+                    format!("offsets {} to {}: {reason}", cut.start, saved.position.start - 1);
+                Outcome::Incomplete(saved, detail)
+            }
+            Err(Fault::Outdated(reason) | Fault::Corrupt(reason)) => Outcome::Failed(reason),
+            result => Outcome::Incomplete(result?, reason),
+        })
     }
-    for topic in image.topics() {
-        let partitions = (0..).zip(&topic.partitions);
-        let partitions = partitions.filter_map(|(at, it)| {
-            Some(MirrorChange::PartitionSet(topic.id, at, it.mirror.clone()?))
-        });
-        let changes = topic.mirror.iter().map(|it| MirrorChange::TopicSet(topic.id, **it));
-        records.extend(changes.chain(partitions).map(Into::into));
+
+    /// A backup shares the objects of a tiered partition, even those that no repair could read.
+    fn with_known_corruption(&self, key: PartitionKey, saved: SavedPartition) -> Outcome {
+        let image = self.archive.image();
+        let partition = image.partition(TopicId::of(key), key.partition);
+        let unreadable =
+            partition.and_then(|partition| partition.archived.as_ref()?.repair.unreadable.clone());
+        match unreadable.and_then(|offsets| saved.within(offsets)) {
+            None => Outcome::Whole(saved),
+            Some(part) => {
+                let detail = format!("offsets {} to {}: {CORRUPT}", part.start, part.end - 1);
+                Outcome::Incomplete(saved, detail)
+            }
+        }
     }
-    records
 }

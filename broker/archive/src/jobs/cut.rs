@@ -18,30 +18,34 @@ use crate::peers::{Positions, Request};
 pub(super) struct Cut {
     pub(super) time_ms: i64,
     pub(super) image: Arc<MetadataImage>,
-    /// Has every partition of the image's topics.
+    /// Lacks the partitions that had no leader.
     pub(super) positions: BTreeMap<PartitionKey, Position>,
 }
 
 /// Pauses all brokers for one round trip. The caller must still be the controller of `round`
 /// afterwards, because only that proves that no partition had a later leader.
 pub(super) async fn take(archive: &Archive, round: u32) -> Result<Cut> {
-    let (brokers, id) = (archive.live_brokers(), (round, archive.next_number()));
+    let brokers = archive.live_brokers();
+    let id = (round, archive.next_number());
     // A broker that does not respond would make the others wait for the whole pause.
     archive.call_all::<()>(&brokers, Request::Ping).await.into_iter().collect::<Result>()?;
     let paused = archive.call_all::<()>(&brokers, Request::Pause(id)).await;
-    let (image, time_ms) = (archive.image(), archive.now().wall_ms);
+    let image = archive.image();
+    let time_ms = archive.now().wall_ms;
     let responses = archive.call_all::<Positions>(&brokers, Request::Unpause(id)).await;
     paused.into_iter().collect::<Result>()?;
     let mut led = BTreeMap::new();
     for response in responses {
-        led.extend(response?.into_iter().map(|(topic, index, it)| ((topic, index, it.round), it)));
+        for (topic, index, position) in response? {
+            led.insert((topic, index, position.round), position);
+        }
     }
     let mut positions = BTreeMap::new();
     for topic in image.topics() {
         for (index, partition) in (0..).zip(&topic.partitions) {
-            let position = led.remove(&(topic.id.bytes(), index, partition.round));
-            let offline = || unavailable(format!("partition {}-{index} has no leader", topic.name));
-            positions.insert(topic.id.partition(index), position.ok_or_else(offline)?);
+            if let Some(position) = led.remove(&(topic.id.bytes(), index, partition.round)) {
+                positions.insert(topic.id.partition(index), position);
+            }
         }
     }
     Ok(Cut { time_ms, image, positions })
@@ -67,13 +71,12 @@ pub(crate) async fn pause(archive: &Archive, id: PauseId) -> Result {
 pub(crate) async fn unpause(archive: &Rc<Archive>, id: PauseId) -> Result<Positions> {
     let mut positions = Vec::new();
     for shard in on_all_shards(archive, |reply| Job::Unpause(id, reply)).await? {
-        for (key, it) in
-            shard.ok_or_else(|| unavailable("the brokers took too long to pause for the cut"))?
-        {
+        let too_late = || unavailable("the brokers took too long to pause for the cut");
+        for (key, position) in shard.ok_or_else(too_late)? {
             if let Ok(leader) = Leader::of(archive, key)
-                && leader.wait_until_decided(it.round, it.end).await.is_ok()
+                && leader.wait_until_decided(position.round, position.end).await.is_ok()
             {
-                positions.push((key.topic, key.partition, it));
+                positions.push((key.topic, key.partition, position));
             }
         }
     }

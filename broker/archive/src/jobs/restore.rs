@@ -1,17 +1,22 @@
 //! Restores a cluster or one topic. Topics stay hidden until all of them have their records.
 
 use futures_util::{StreamExt, TryStreamExt, stream};
+use synod_node::config::StoreAccess;
 use synod_node::controller::archive::{JobStep, RestoredTopic};
 use synod_node::metadata::archive::Backup;
+use synod_node::metadata::image::ConfigMap;
 use synod_node::metadata::mirror::MirrorChange;
-use synod_node::metadata::{KV_TOPIC, TopicId, is_internal};
-use synod_node::transactions::{Outcome, Phase, TRANSACTIONS_TOPIC};
+use synod_node::metadata::{CLAIMS_LEVEL, InternalTopic, MetadataRecord, TopicId, is_internal};
+use synod_node::transactions::TRANSACTIONS_TOPIC;
+use synod_wire::backup::BackupInfo;
 
-use super::{PARTITIONS_PER_BROKER, Run, Transfer, share};
-use crate::fault::Result;
-use crate::format::{self, Contents, SavedTopic, names};
-use crate::leader::unfinished_transactions;
+use super::Run;
+use super::losses::Missing;
+use super::transfer::{Transfer, share};
+use crate::fault::{Fault, Result};
+use crate::format::{self, SavedTopic, names};
 use crate::peers::{Request, Restoration};
+use crate::status::default_warnings;
 
 /// Far more leader epochs and producer ids than the old cluster has used since the backup.
 const SKIPPED_ROUNDS: u32 = 100_000;
@@ -22,127 +27,235 @@ const RECORD_COUNT: usize = 50;
 
 impl Run<'_> {
     pub(super) async fn restore_cluster(&self, backup: &Backup) -> Result {
-        let Contents { topics, mut records, producer_id_end } =
-            self.archive.contents(backup).await?;
-        self.restore_topics(backup, &topics, None).await?;
-        records.push(
-            MirrorChange::ProducerIdsSkipped(producer_id_end.saturating_add(SKIPPED_PRODUCER_IDS))
-                .into(),
-        );
+        let archive = self.archive;
+        let contents = archive.contents(backup).await?;
+        let is_current = archive.image().has_level(CLAIMS_LEVEL);
+        let skips_corrupt = archive.config.backup.restore_skip_corrupt && is_current;
+        let losses = self.assess(&contents, |_| true, skips_corrupt).await?;
+        // A coordinator that lacks records would leave some transactions open for good.
+        let committed = if losses.affects(TRANSACTIONS_TOPIC) {
+            Some(self.committed_producers(&contents, &losses).await?)
+        } else {
+            None
+        };
+        self.add_topics(&backup.info, &contents.topics).await?;
+        let loads = contents.topics.iter().flat_map(|topic| {
+            loads(topic, |index| losses.of(&topic.name, index), committed.as_deref())
+        });
+        self.load(loads.collect()).await?;
+
+        let mut records = contents.records;
+        // Their groups' configs are restored in any case, and stand for them until the upgrade.
+        records
+            .retain(|record| is_current || !matches!(record, MetadataRecord::QueueChanged { .. }));
+        let producer_id_end = contents.producer_id_end.saturating_add(SKIPPED_PRODUCER_IDS);
+        records.push(MirrorChange::ProducerIdsSkipped(producer_id_end).into());
         for records in records.chunks(RECORD_COUNT) {
             self.step(JobStep::Apply(records.to_vec())).await?;
         }
+        if is_current {
+            self.pause_retention(contents.topic_defaults).await?;
+        } else {
+            self.note(
+                "retention now deletes the records that have expired since the backup".into(),
+            );
+        }
         // A coordinator would take a hidden topic for a deleted one, so they all start last.
         let (internal, others): (Vec<_>, Vec<_>) =
-            topics.iter().partition(|it| is_internal(&it.name));
+            contents.topics.iter().partition(|topic| is_internal(&topic.name));
         for topics in others.chunks(RECORD_COUNT).chain([&internal[..]]) {
-            self.step(JobStep::RevealTopics(topics.iter().map(|it| it.id).collect())).await?;
+            self.step(JobStep::RevealTopics(topics.iter().map(|topic| topic.id).collect())).await?;
         }
-        self.note("retention now deletes the records that have expired since the backup".into());
-        if !self.archive.image().mirrors().is_empty() {
+        if !archive.image().mirrors().is_empty() {
             self.note("all mirrors are paused; continue them with `synod mirror resume`".into());
         }
+        Ok(())
+    }
+
+    async fn pause_retention(&self, old_defaults: ConfigMap) -> Result {
+        let archive = self.archive;
+        self.step(JobStep::PauseRetention(old_defaults.clone())).await?;
+        archive.expect(|| archive.image().catalog().is_retention_paused()).await?;
+        self.note(
+            "retention is paused; see what it would delete with `synod backup resume-retention \
+             --dry-run`, and resume it before the disks are full"
+                .into(),
+        );
+        let defaults = archive.configs(&archive.image()).topic_defaults();
+        default_warnings(&old_defaults, &defaults)
+            .into_iter()
+            .for_each(|warning| self.note(warning));
         Ok(())
     }
 
     pub(super) async fn restore_topic(
         &self,
         backup: &Backup,
-        topic: &str,
-        name: &str,
-        id: TopicId,
+        source: &str,
+        (name, id): (&str, TopicId),
+        skips_corrupt: bool,
     ) -> Result {
         let contents = self.archive.contents(backup).await?;
-        let mut topic = SavedTopic { id, name: name.into(), ..contents.topic(topic)?.clone() };
-        let is_scheduled = topic.configs.get("schedule.target").is_some_and(|it| !it.is_empty());
-        let mut set = |name: &str, value: &str, purpose| {
-            if topic.configs.insert(name.into(), value.into()).is_none_or(|old| old != value) {
-                self.note(format!("{name} is now {value}, so that {purpose}"));
-            }
-        };
-        set("retention.ms", "-1", "old records do not expire at once");
-        if is_scheduled {
-            set("schedule.paused", "true", "the records are not delivered again");
-        }
+        let mut topic = SavedTopic { id, name: name.into(), ..contents.topic(source)?.clone() };
+        self.keep_records(&mut topic.configs, &contents.topic_defaults);
         self.note(
             "group offsets and the states of queues are not restored with a single topic".into(),
         );
-        let mut committed = Vec::new();
-        if topic.partitions.iter().any(|it| it.position.stable_end < it.position.end) {
-            for (.., log) in contents.partitions().filter(|it| it.0.name == TRANSACTIONS_TOPIC) {
-                let all = unfinished_transactions(self.archive, log).await?.into_values();
-                committed.extend(
-                    all.filter(|it| it.phase == Phase::Prepared(Outcome::Commit))
-                        .map(|it| it.producer.id),
-                );
-            }
-        }
-        self.restore_topics(backup, &[topic], Some(committed)).await?;
+        let has_open =
+            topic.partitions.iter().any(|saved| saved.position.stable_end < saved.position.end);
+        let is_needed = |name: &str| name == source || (has_open && name == TRANSACTIONS_TOPIC);
+        let losses = self.assess(&contents, is_needed, skips_corrupt).await?;
+        let committed = if has_open {
+            self.committed_producers(&contents, &losses).await.map_err(with_remedy)?
+        } else {
+            Vec::new()
+        };
+        self.add_topics(&backup.info, std::slice::from_ref(&topic)).await?;
+        self.load(loads(&topic, |index| losses.of(source, index), Some(&committed))).await?;
         self.step(JobStep::RevealTopics(vec![id])).await
     }
 
-    async fn restore_topics(
-        &self,
-        backup: &Backup,
-        topics: &[SavedTopic],
-        committed: Option<Vec<i64>>,
-    ) -> Result {
-        let (archive, info) = (self.archive, &backup.info);
-        let is_tiered =
-            topics.iter().flat_map(|it| &it.partitions).any(|it| it.tiered_end > it.position.start);
-        if is_tiered && !archive.owns(&info.cluster_id) {
-            let own = archive.cluster_id();
-            archive
-                .put_as(format!("{}/{own}", names::readers(info)), vec![format::encode(&own)])
-                .await?;
+    /// Changes the settings of a single topic so that its records stay as they are.
+    fn keep_records(&self, configs: &mut ConfigMap, old_defaults: &ConfigMap) {
+        let mut changes = vec![("retention.ms", "-1", "old records do not expire at once")];
+        if configs.get("schedule.target").is_some_and(|target| !target.is_empty()) {
+            changes.push(("schedule.paused", "true", "the records are not delivered again"));
+        }
+        let defaults = self.archive.configs(&self.archive.image()).topic_defaults();
+        for (name, harmless) in [("retention.bytes", "-1"), ("cleanup.policy", "delete")] {
+            let old = old_defaults.get(name).map_or(harmless, String::as_str);
+            if !configs.contains_key(name) && defaults.get(name).is_some_and(|value| value != old) {
+                changes.push((name, old, "the different default of this cluster does not apply"));
+            }
+        }
+        for (name, value, purpose) in changes {
+            let old = configs.insert(name.into(), value.into());
+            if old.as_deref() != Some(value) {
+                self.note(format!("{name} is now {value}, so that {purpose}"));
+            }
+        }
+    }
+
+    async fn add_topics(&self, backup: &BackupInfo, topics: &[SavedTopic]) -> Result {
+        let archive = self.archive;
+        let exists = |topic: &SavedTopic| archive.image().stored_topic(topic.id).is_some();
+        if topics.iter().flat_map(|topic| &topic.partitions).any(|saved| saved.tiered().is_some()) {
+            self.note_shared_objects(backup);
+            if archive.access != StoreAccess::ReadOnly && !topics.iter().any(exists) {
+                self.claim(backup).await?;
+            }
+        }
+        let added = stream::iter(topics).map(|topic| self.step(JobStep::AddTopic(restored(topic))));
+        added.buffer_unordered(RECORD_COUNT).try_collect::<()>().await?;
+        archive.expect(|| topics.iter().all(exists)).await?;
+        let count = archive.image().brokers().len();
+        if topics.iter().any(|topic| topic.replication_factor > count) {
+            self.note(format!("replication factors are lowered to {count}, the number of brokers"));
+        }
+        Ok(())
+    }
+
+    fn note_shared_objects(&self, BackupInfo { cluster_id: owner, name, .. }: &BackupInfo) {
+        let archive = self.archive;
+        if archive.access == StoreAccess::ReadOnly {
             self.note(format!(
-                "tiered topics read the objects of cluster {0}; once that no longer exists, run \
-                 `synod backup adopt {0}`",
-                info.cluster_id
+                "the object store is read-only, so tiered records are readable only while backup \
+                 {name} exists, and new ones stay on the disks"
+            ));
+        } else if *owner != archive.cluster_id()
+            && !archive.image().catalog().state.adopted.contains(owner)
+        {
+            self.note(format!(
+                "tiered topics read the objects of cluster {owner}; if this cluster replaces that \
+                 one for good, run `synod backup adopt {owner}`"
             ));
         }
-        let added = stream::iter(topics).map(|it| self.step(JobStep::AddTopic(restored(it))));
-        added.buffer_unordered(PARTITIONS_PER_BROKER).try_collect::<()>().await?;
-        archive
-            .expect(|| topics.iter().all(|it| archive.image().stored_topic(it.id).is_some()))
-            .await?;
-        let (mut transfers, image) = (Vec::new(), archive.image());
-        for topic in topics.iter().filter(|it| image.topic_by_id(it.id).is_none()) {
-            let round = first_round(topic);
-            if topic.replication_factor > image.brokers().len() {
-                self.note(format!(
-                    "replication factors are lowered to {}, the number of brokers",
-                    image.brokers().len()
-                ));
-            }
-            for (index, saved) in (0..)
-                .zip(&topic.partitions)
-                .filter(|it| it.1.position.end > 0 || topic.name == KV_TOPIC)
-            {
-                let restoration =
-                    Restoration { saved: saved.clone(), round, committed: committed.clone() };
-                transfers.push(Transfer {
-                    key: topic.id.partition(index),
-                    request: Request::Load(topic.id, index, Box::new(restoration)),
-                    offsets: saved.local(),
-                    size: share(
-                        saved.size(),
-                        saved.local(),
-                        &(saved.position.start..saved.position.end),
-                    ),
-                });
-            }
-        }
-        self.plan(&transfers);
-        self.transfer_all(&transfers).await.map(drop)
     }
+
+    /// Makes all clusters keep a backup's tiered records for this one.
+    async fn claim(&self, backup: &BackupInfo) -> Result {
+        let archive = self.archive;
+        let own = archive.cluster_id();
+        if backup.cluster_id != own {
+            let name = format!("{}/{own}", names::readers(backup));
+            archive.put_as(name, vec![format::encode(&own)]).await.map_err(|fault| {
+                Fault::Unavailable(format!(
+                    "{fault}; for a drill with keys that cannot write, set object_store.access to \
+                     read-only"
+                ))
+            })?;
+        }
+        if archive.image().has_level(CLAIMS_LEVEL) {
+            archive.publish_claims().await?;
+        }
+        // If the entry still exists, a cleanup sees the claims before any grace period ends.
+        if backup.cluster_id != own && archive.read_entry(backup.clone()).await?.is_none() {
+            return Err(Fault::Rejected(format!("backup {} has been deleted", backup.name)));
+        }
+        Ok(())
+    }
+
+    async fn load(&self, mut transfers: Vec<Transfer>) -> Result {
+        let image = self.archive.image();
+        // An earlier controller has finished the topics that are visible.
+        transfers.retain(|transfer| image.topic_by_id(TopicId::of(transfer.key)).is_none());
+        self.expect_bytes(transfers.iter().map(|transfer| transfer.size).sum());
+        let loads = stream::iter(&transfers).map(async |transfer| {
+            let loaded = self.transfer(transfer).await;
+            loaded.map(drop).map_err(|fault| with_remedy(fault.of(self.name_of(transfer.key))))
+        });
+        loads.buffer_unordered(self.concurrency()).try_collect().await
+    }
+}
+
+fn with_remedy(fault: Fault) -> Fault {
+    match fault {
+        Fault::Corrupt(problem) => Fault::Corrupt(format!(
+            "{problem}; put it back, or repeat the command with --skip-corrupt to go without its records"
+        )),
+        other => other,
+    }
+}
+
+/// The downloads of a topic. `committed` is set if no coordinator will end its open transactions.
+fn loads(
+    topic: &SavedTopic,
+    missing: impl Fn(u32) -> Missing,
+    committed: Option<&[i64]>,
+) -> Vec<Transfer> {
+    let round = first_round(topic);
+    let internal = InternalTopic::named(&topic.name);
+    let may_have_transactions = internal.is_none_or(|internal| internal.has_transactions);
+    let is_always_restored = internal.is_some_and(|internal| internal.is_always_restored);
+    let mut transfers = Vec::new();
+    for (index, saved) in (0..).zip(&topic.partitions) {
+        let Missing { skipped, ends_early } = missing(index);
+        if saved.position.end == 0 && !is_always_restored && !ends_early {
+            continue;
+        }
+        // What the coordinators know at the cut may be about later transactions of these producers.
+        let committed = if ends_early { Some(&[][..]) } else { committed };
+        let committed = committed.filter(|_| may_have_transactions).map(<[i64]>::to_vec);
+        let restoration = Box::new(Restoration { saved: saved.clone(), round, committed });
+        transfers.push(Transfer {
+            key: topic.id.partition(index),
+            request: if skipped.is_empty() {
+                Request::Load(topic.id, index, restoration)
+            } else {
+                Request::LoadSkipping(topic.id, index, restoration, skipped)
+            },
+            offsets: saved.local(),
+            size: share(saved.size(), saved.local(), &(saved.position.start..saved.position.end)),
+        });
+    }
+    transfers
 }
 
 fn first_round(topic: &SavedTopic) -> u32 {
     topic
         .partitions
         .iter()
-        .fold(0, |round, it| it.position.round.max(round))
+        .fold(0, |round, saved| saved.position.round.max(round))
         .saturating_add(SKIPPED_ROUNDS)
 }
 

@@ -17,7 +17,7 @@ impl Leader {
     pub(super) async fn append(&self, mut batches: &[Batch]) -> Result {
         loop {
             let end = self.view.log_end();
-            batches = &batches[batches.partition_point(|it| it.end_offset() <= end)..];
+            batches = &batches[batches.partition_point(|batch| batch.end_offset() <= end)..];
             match batches.first() {
                 None => return Ok(()),
                 Some(first) if first.base_offset() == end => {
@@ -46,10 +46,11 @@ impl Leader {
 
     /// Succeeds if the first batch is decided. The replica may be too busy for later ones.
     async fn send(&self, batches: Vec<Batch>) -> Result {
-        let (key, mirrored_in) = (self.view.key(), Some(self.round));
+        let key = self.view.key();
+        let mirrored_in = Some(self.round);
         let items = batches
             .into_iter()
-            .map(|it| AppendItem { mirrored_in, ..AppendItem::new(key, it) })
+            .map(|batch| AppendItem { mirrored_in, ..AppendItem::new(key, batch) })
             .collect();
         let outcomes: Vec<AppendOutcome> = request(|reply| {
             let reply = AppendReply::Outcomes(reply);
@@ -64,10 +65,14 @@ impl Leader {
     /// Markers for the open transactions, from the log's end on.
     pub(super) fn markers(&self, committed: &[i64]) -> Vec<Batch> {
         let marker = |(offset, (producer_id, _))| {
-            let (producer_epoch, coordinator_epoch, number) = Default::default();
             let is_commit = committed.contains(&producer_id);
-            let marker =
-                Marker { producer_id, producer_epoch, is_commit, coordinator_epoch, number };
+            let marker = Marker {
+                producer_id,
+                producer_epoch: 0,
+                is_commit,
+                coordinator_epoch: 0,
+                number: 0,
+            };
             at(offset, marker.batch(self.archive.now().wall_ms))
         };
         (self.view.log_end()..).zip(self.view.log().open_transactions()).map(marker).collect()
@@ -76,11 +81,17 @@ impl Leader {
     /// Makes the local log begin at an offset up to which the store has the records. If the log
     /// ends earlier, its open transactions have their real markers in the store too.
     pub(super) async fn skip_to(&self, offset: u64) -> Result {
-        let mut markers = self.markers(&[]);
-        markers.retain(|it| it.end_offset() <= offset);
-        self.append(&markers).await?;
-        self.fill(offset).await?;
+        self.fill_aborting(offset).await?;
         self.delete_local(offset).await
+    }
+
+    /// As [`Leader::fill`], but first aborts the open transactions. Their markers may have been at
+    /// these offsets, and the commit of a later transaction must not apply to them.
+    pub(super) async fn fill_aborting(&self, end: u64) -> Result {
+        let mut markers = self.markers(&[]);
+        markers.retain(|marker| marker.end_offset() <= end);
+        self.append(&markers).await?;
+        self.fill(end).await
     }
 }
 

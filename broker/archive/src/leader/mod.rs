@@ -3,7 +3,10 @@
 
 mod append;
 mod plan;
+mod repair;
 mod restore;
+mod retention;
+mod save;
 mod tiering;
 mod upload;
 
@@ -13,6 +16,7 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use futures_util::future::Shared;
 pub(crate) use restore::unfinished_transactions;
+pub(crate) use save::Scope;
 use synod_log::PartitionKey;
 use synod_node::controller::archive::ArchiveRequest;
 use synod_node::metadata::TopicId;
@@ -56,15 +60,17 @@ impl Leader {
         &self,
         step: impl FnOnce(Leader) -> F,
     ) -> Shared<Task<Result>> {
-        let (archive, key) = (self.archive.clone(), self.view.key());
+        let archive = self.archive.clone();
+        let key = self.view.key();
         let mut steps = self.archive.steps.borrow_mut();
         let start = || {
-            let (step, (sender, result)) = (step(self.clone()), tokio::sync::oneshot::channel());
+            let step = step(self.clone());
+            let (sender, result) = tokio::sync::oneshot::channel();
             self.archive.spawn(async move {
                 drop(sender.send(step.await));
                 archive.steps.borrow_mut().remove(&key);
             });
-            result.map(|it| it.map_err(unavailable)?).boxed_local().shared()
+            result.map(|received| received.map_err(unavailable)?).boxed_local().shared()
         };
         steps.entry(key).or_insert_with(start).clone()
     }
@@ -87,7 +93,8 @@ impl Leader {
 
     /// Has the controller decide the version after that of `next`, and waits until it is in force.
     async fn commit(&self, next: Archived) -> Result {
-        let (version, index) = (next.version + 1, self.view.key().partition);
+        let version = next.version + 1;
+        let index = self.view.key().partition;
         let next = Arc::new(Archived { version, round: self.round, ..next });
         self.archive
             .decide(ArchiveRequest::SetPartition(self.topic(), index, next))

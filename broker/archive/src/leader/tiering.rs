@@ -1,12 +1,15 @@
 //! Decides when the tiered partitions that this broker leads take a step.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::rc::Rc;
 
 use futures_util::FutureExt;
 use futures_util::future::Shared;
 use synod_log::PartitionKey;
+use synod_node::config::StoreAccess;
 use synod_node::metadata::named;
+use synod_node::partition::PartitionView;
 use tokio::sync::Semaphore;
 
 use super::Leader;
@@ -41,21 +44,31 @@ impl Tiering {
 
     /// Runs once in each period.
     pub(crate) fn check(&mut self, archive: &Rc<Archive>) {
-        let (topics, now_ms) = (archive.calls.directory().all(), archive.now().mono_ms);
-        let views = topics.values().flat_map(|it| it.iter()).map(|(_, view)| view);
-        let tiered = views.filter(|it| {
-            it.leading_round().is_some() && it.uses_tiering() && !it.config().is_restoring
+        if archive.access == StoreAccess::ReadOnly {
+            return;
+        }
+        let topics = archive.calls.directory().all();
+        let now_ms = archive.now().mono_ms;
+        let views = topics.values().flat_map(|partitions| partitions.iter()).map(|(_, view)| view);
+        let tiered = views.filter(|view| {
+            view.leading_round().is_some() && view.uses_tiering() && !view.config().is_restoring
         });
-        let (mut known, mut lag_size, mut lag_ms) = (std::mem::take(&mut self.partitions), 0, 0);
+        let mut known = std::mem::take(&mut self.partitions);
+        let mut lag_size = 0;
+        let mut lag_ms = 0;
         for leader in tiered.flat_map(|view| Leader::of(archive, view.key())) {
             let mut schedule = known.remove(&leader.view.key()).unwrap_or_default();
             schedule.poll_step(&leader);
-            if let Some(end) = schedule.next_step(&leader, now_ms) {
+            schedule.update_pending(&leader.view, now_ms);
+            if let Some(step) = schedule.next_step(&Facts::of(&leader), now_ms) {
                 let turns = self.turns.clone();
                 schedule.stepped_ms = now_ms;
                 schedule.step = Some(leader.start(async move |leader| {
                     let _turn = turns.acquire().await;
-                    leader.upload(0, end).await
+                    match step {
+                        Step::UploadTo(end) => leader.upload(0, end).await,
+                        Step::WithoutUpload => leader.upload(0, 0).await,
+                    }
                 }));
             }
             if let Some((_, since_ms)) = schedule.pending {
@@ -64,8 +77,10 @@ impl Tiering {
             }
             self.partitions.insert(leader.view.key(), schedule);
         }
+        archive.oldest.borrow_mut().retain(|key, _| self.partitions.contains_key(key));
         let mut stats = archive.hub.stats();
-        (stats.lag_size, stats.lag_ms) = (lag_size, lag_ms);
+        stats.lag_size = lag_size;
+        stats.lag_ms = lag_ms;
     }
 }
 
@@ -81,36 +96,113 @@ impl Schedule {
             (Ok(()), 2..) => tracing::info!(%partition, "uploading the tiered partition again"),
             _ => {}
         }
-        (self.step, self.failure_count) = (None, result.map_or(self.failure_count + 1, |()| 0));
+        self.step = None;
+        self.failure_count = if result.is_ok() { 0 } else { self.failure_count + 1 };
     }
 
-    /// If a step is due, returns the offset up to which it uploads.
-    fn next_step(&mut self, leader: &Leader, now_ms: u64) -> Option<u64> {
-        let Leader { archive, view, .. } = leader;
-        let (log, from, end, limits) =
-            (view.log(), view.tiered_end(), view.last_stable_offset(), archive.limits);
-        let tiering = view.config().tiering.filter(|it| it.is_copying);
-        let pending = [self.pending, Some((view.high_watermark(), now_ms))].into_iter().flatten();
-        self.pending = tiering.and(pending.into_iter().find(|it| it.0 > from));
+    /// Notes since when records have waited for their upload.
+    fn update_pending(&mut self, view: &PartitionView, now_ms: u64) {
+        let is_copying = view.config().tiering.is_some_and(|tiering| tiering.is_copying);
+        let mut marks = self.pending.into_iter().chain([(view.high_watermark(), now_ms)]);
+        self.pending = marks.find(|(offset, _)| is_copying && *offset > view.tiered_end());
+    }
+
+    fn next_step(&self, facts: &Facts, now_ms: u64) -> Option<Step> {
         let idle_ms = now_ms - self.stepped_ms;
-        if self.step.is_some() || idle_ms < self.failure_count.min(MAX_BACKOFF) * limits.period_ms {
+        if self.step.is_some() || idle_ms < self.failure_count.min(MAX_BACKOFF) * facts.period_ms {
             return None;
         }
-        let (known, interval) = (leader.archived(), archive.config.object_store.upload_interval);
-        let interval =
-            tiering.and_then(|it| it.local_retention).map_or(interval, |it| it.min(interval));
-        let is_upload_due = self.pending.is_some_and(|(_, since_ms)| {
-            now_ms - since_ms >= millis(interval)
-                || from < log.active_start()
-                || log.size_from(from) >= (limits.transfer_count * limits.object_size) as u64
-        });
-        let next = leader.reconciled(&known);
-        if is_upload_due && next.end() < end {
-            return Some(end);
+        if let Some((_, since_ms)) = self.pending
+            && (facts.has_enough || now_ms - since_ms >= facts.upload_interval_ms)
+            && !facts.uploadable.is_empty()
+        {
+            return Some(Step::UploadTo(facts.uploadable.end));
         }
-        let is_due = next != known
-            || log.start() < view.reader().local_start()
-            || idle_ms >= millis(archive.config.storage.retention_check_interval);
-        is_due.then_some(0)
+        let is_retention_due = facts.has_expired && idle_ms >= facts.retention_interval_ms;
+        (facts.has_other_work || is_retention_due).then_some(Step::WithoutUpload)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    UploadTo(u64),
+    WithoutUpload,
+}
+
+/// What a leader knows about its partition without a request to the store.
+#[derive(Clone, Debug, Default)]
+struct Facts {
+    period_ms: u64,
+    upload_interval_ms: u64,
+    retention_interval_ms: u64,
+    uploadable: Range<u64>,
+    /// A segment is full, or the new records would use all transfers.
+    has_enough: bool,
+    /// Retention would drop the oldest object.
+    has_expired: bool,
+    /// The settings have changed, a repair is due, or this leader has yet to read the root.
+    has_other_work: bool,
+}
+
+impl Facts {
+    fn of(leader: &Leader) -> Facts {
+        let Leader { archive, view, .. } = leader;
+        let known = leader.archived();
+        let next = leader.reconciled(&known);
+        let log = view.log();
+        let interval = archive.config.object_store.upload_interval;
+        let local_retention = view.config().tiering.and_then(|tiering| tiering.local_retention);
+        let step_size = archive.limits.transfer_count * archive.limits.object_size;
+        let all_oldest = archive.oldest.borrow();
+        let oldest =
+            all_oldest.get(&view.key()).filter(|oldest| Some(&oldest.root) == known.root.as_ref());
+        let retention = leader.retention(&known, 0, known.end());
+        Facts {
+            period_ms: archive.limits.period_ms,
+            upload_interval_ms: millis(
+                local_retention.map_or(interval, |retention| retention.min(interval)),
+            ),
+            retention_interval_ms: millis(archive.config.storage.retention_check_interval),
+            uploadable: next.end()..view.last_stable_offset(),
+            has_enough: view.tiered_end() < log.active_start()
+                || log.size_from(view.tiered_end()) >= step_size as u64,
+            has_expired: oldest
+                .is_some_and(|oldest| retention.has_expired(&oldest.extent, oldest.later_size)),
+            has_other_work: next != known
+                || !known.repair.unchecked.is_empty()
+                || log.start() < view.reader().local_start()
+                || (known.root.is_some() && oldest.is_none()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn step_is_taken_only_when_there_is_work() {
+        let idle = || Facts {
+            period_ms: 1,
+            upload_interval_ms: 100,
+            retention_interval_ms: 50,
+            ..Facts::default()
+        };
+        let appended = || Facts { uploadable: 0..7, ..idle() };
+        let upload = Some(Step::UploadTo(7));
+        let other = Some(Step::WithoutUpload);
+        for (case, facts, failure_count, first_due) in [
+            ("nothing but an open transaction", idle(), 0, None),
+            ("a few records", appended(), 0, Some((100, upload))),
+            ("a full segment", Facts { has_enough: true, ..appended() }, 0, Some((0, upload))),
+            ("after failures", Facts { has_enough: true, ..appended() }, 3, Some((3, upload))),
+            ("after many", Facts { has_enough: true, ..appended() }, 99, Some((15, upload))),
+            ("an expired object", Facts { has_expired: true, ..idle() }, 0, Some((50, other))),
+            ("a repair", Facts { has_other_work: true, ..appended() }, 0, Some((0, other))),
+        ] {
+            let schedule = Schedule { pending: Some((7, 0)), failure_count, ..Schedule::default() };
+            let mut steps = (0..1000).map(|now_ms| (now_ms, schedule.next_step(&facts, now_ms)));
+            assert_eq!(steps.find(|(_, step)| step.is_some()), first_due, "{case}");
+        }
     }
 }

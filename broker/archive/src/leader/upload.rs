@@ -4,41 +4,49 @@ use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use synod_log::{Batch, LogView};
 use synod_node::metadata::archive::{Archived, Extent};
-use synod_node::metadata::named;
-use synod_node::partition::Position;
+use synod_node::metadata::{CLAIMS_LEVEL, named};
 use synod_node::planted::{PlantedBug, is_planted};
 
 use super::Leader;
 use super::plan::{Facts, reconcile};
-use crate::context::millis;
+use crate::context::Oldest;
 use crate::fault::{Fault, Result, unavailable};
 use crate::format::names::Upload;
-use crate::format::{SavedPartition, encode_data, headers};
+use crate::format::{encode_data, headers};
 use crate::manifest::Editor;
-use crate::peers::Progress;
 
 /// A step starts no further object after this many periods, so a failover repeats little.
-const STEP_PERIODS: u64 = 2;
+pub(super) const STEP_PERIODS: u64 = 2;
+
+/// How far the decided compaction reaches.
+pub(super) struct Compacted {
+    pub(super) end: u64,
+    /// The end of the tombstones that it removes.
+    removed_end: u64,
+}
 
 impl Leader {
-    /// The end of the decided compaction, and the end of the tombstones that it removes.
-    fn compaction(&self) -> (u64, u64) {
+    pub(super) fn compacted(&self) -> Compacted {
         let image = self.archive.image();
         let partition = image.partition(self.topic(), self.view.key().partition);
-        partition
-            .and_then(|it| it.compaction.as_ref())
-            .map_or((0, 0), |it| (it.end, it.removed_end))
+        match partition.and_then(|partition| partition.compaction.as_ref()) {
+            Some(decided) => Compacted { end: decided.end, removed_end: decided.removed_end },
+            None => Compacted { end: 0, removed_end: 0 },
+        }
     }
 
     pub(super) fn reconciled(&self, known: &Archived) -> Archived {
-        let (log, config) = (self.view.log(), self.view.config());
+        let log = self.view.log();
+        let config = self.view.config();
+        let image = self.archive.image();
         let facts = Facts {
             tiering: config.tiering,
-            generation: self.archive.image().catalog().state.generation,
+            generation: image.catalog().state.generation,
+            repair_id: image.catalog().state.repair_id,
             local: log.start()..log.end(),
             stable_end: self.view.last_stable_offset(),
             kept_end: log.end_as_of(known.round),
-            removed_end: self.compaction().1,
+            removed_end: self.compacted().removed_end,
             max_size: config
                 .compact
                 .then(|| 2 * log.size() + self.archive.limits.object_size as u64),
@@ -46,39 +54,10 @@ impl Leader {
         reconcile(known, &facts)
     }
 
-    /// Uploads the log up to its position in a backup's cut.
-    pub(crate) async fn save(&self, position: Position) -> Result<Progress> {
-        let (start, end) = (position.start, position.end);
-        let progress = || {
-            let known = self.reconciled(&self.archived());
-            let cause = if known.root.as_ref().map_or(known.start, |it| it.start) > start {
-                "deleted"
-            } else if self.compaction().0 > end {
-                "compacted"
-            } else if self.view.reader().end_as_of(position.round) < end {
-                "lost"
-            } else if known.end() < end {
-                return Ok(Progress::At(known.end()));
-            } else {
-                return Ok(Progress::Done(SavedPartition {
-                    position: position.clone(),
-                    tiered_end: if known.is_tiered {
-                        known.stable_end.min(position.stable_end)
-                    } else {
-                        0
-                    },
-                    origin: known.origin.unwrap_or(self.topic()),
-                    root: known.root.and_then(|it| it.within(&(start..end))),
-                }));
-            };
-            Err(Fault::Outdated(format!("records were {cause} before their upload")))
-        };
-        self.drive(progress, |leader| leader.upload(start, end)).await
-    }
-
     /// Uploads records before `end`, and drops the objects before `start` and beyond retention.
     pub(super) async fn upload(self, start: u64, end: u64) -> Result {
-        let (known, removed_end) = (self.archived(), self.compaction().1);
+        let known = self.archived();
+        let removed_end = self.compacted().removed_end;
         let mut next = self.reconciled(&known);
         if known.is_tiered && next.local_start <= known.local_start {
             self.skip_to(known.local_start.max(known.start)).await?;
@@ -86,6 +65,9 @@ impl Leader {
         }
         if (next.is_tiered, next.local_start) != (known.is_tiered, known.local_start) {
             return self.commit(next).await;
+        }
+        if next.end() >= end && !next.repair.unchecked.is_empty() {
+            return Box::pin(self.check_objects(next)).await;
         }
         let mut uploaded = Ok(());
         if next.root.is_some() || next.end() < end {
@@ -101,10 +83,13 @@ impl Leader {
                     );
                     next.root = None;
                 }
+                Err(Fault::Corrupt(_)) if self.archive.image().has_level(CLAIMS_LEVEL) => {
+                    return Box::pin(self.repair_manifests(self.reconciled(&known))).await;
+                }
                 result => uploaded = result?,
             }
         }
-        if self.compaction().1 != removed_end {
+        if self.compacted().removed_end != removed_end {
             return Err(unavailable("the log was compacted during the upload"));
         }
         if next != known {
@@ -115,66 +100,54 @@ impl Leader {
 
     /// The inner error is that of an object. `next` then has the objects before it.
     async fn edit(&self, next: &mut Archived, start: u64, end: u64) -> Result<Result> {
-        let upload = Upload { topic: self.topic(), round: self.round, version: next.version + 1 };
-        let prefix =
-            upload.prefix(&self.archive.cluster_id(), next.origin, self.view.key().partition);
+        let prefix = self.prefix(next);
         let mut manifest = Editor::open(&self.archive, &prefix, next.root.clone()).await?;
-        let (from, stable_end) = (next.end(), self.view.last_stable_offset());
+        let from = next.end();
+        let stable_end = self.view.last_stable_offset();
         let stable_end =
             if is_planted(PlantedBug::UnstableRecordsTiered) { end } else { stable_end };
         let is_stable = next.stable_end == from && from < stable_end;
         let end = if is_stable { end.min(stable_end) } else { end };
         let (extents, uploaded) = self.put_data(&prefix, from, end, next.is_tiered).await;
-        let end = extents.last().map_or(from, |it| it.end);
+        let end = extents.last().map_or(from, |last| last.end);
         for extent in extents {
             manifest.push(extent).await?;
         }
         if is_stable {
             next.stable_end = end;
         }
-        let expired_end = manifest.expire(self.retention(next, start, end)).await?;
-        (next.start, next.root) = (next.start.max(expired_end), manifest.finish().await?);
+        let retention = self.retention(next, start, end);
+        let expired_end =
+            manifest.expire(|extent, size| retention.has_expired(extent, size)).await?;
+        let oldest = manifest.oldest();
+        next.start = next.start.max(expired_end);
+        next.root = manifest.finish().await?;
+        if let Some((root, (extent, later_size))) = next.root.clone().zip(oldest) {
+            let oldest = Oldest { root, extent, later_size };
+            self.archive.oldest.borrow_mut().insert(self.view.key(), oldest);
+        }
         Ok(uploaded)
     }
 
-    /// Whether an extent has expired, given the size of the later ones up to `end`.
-    fn retention(
-        &self,
-        next: &Archived,
-        start: u64,
-        end: u64,
-    ) -> impl Fn(&Extent, u64) -> bool + use<> {
-        let (config, now_ms) = (self.view.config(), self.archive.now().expiry_ms());
-        let applies = next.is_tiered && !self.archive.image().catalog().is_backing_up();
-        let start = if applies { next.start } else { start };
-        let floor = if applies && config.delete {
-            self.view.retention_floor().min(next.stable_end)
-        } else {
-            0
-        };
-        let oldest_ms =
-            config.retention.map_or(i64::MIN, |it| now_ms.saturating_sub_unsigned(millis(it)));
-        let max_size = config
-            .retention_size
-            .unwrap_or(u64::MAX)
-            .saturating_sub(self.view.log().size_from(end));
-        move |it, later_size| {
-            it.end <= start
-                || (it.end <= floor && (it.max_timestamp < oldest_ms || later_size >= max_size))
-        }
+    /// What the names of the objects for the version after this one begin with.
+    pub(super) fn prefix(&self, last: &Archived) -> String {
+        let upload = Upload { topic: self.topic(), round: self.round, version: last.version + 1 };
+        upload.prefix(&self.archive.cluster_id(), last.origin, self.view.key().partition)
     }
 
-    async fn put_data(
+    pub(super) async fn put_data(
         &self,
         prefix: &str,
         from: u64,
         end: u64,
         is_tiered: bool,
     ) -> (Vec<Extent>, Result) {
-        let (archive, limits) = (&*self.archive, self.archive.limits);
+        let archive = &*self.archive;
+        let limits = self.archive.limits;
         let deadline_ms = archive.now().mono_ms + STEP_PERIODS * limits.period_ms;
         let reads = stream::try_unfold(from, async |at| {
-            if at >= end || (at > from && (!self.leads() || archive.now().mono_ms > deadline_ms)) {
+            let must_yield = !self.leads() || archive.now().mono_ms > deadline_ms;
+            if at >= end || (at > from && must_yield) {
                 return Ok(None);
             }
             let permit = archive.transfer().await?;
@@ -183,12 +156,13 @@ impl Leader {
             Ok(Some(((extent, parts, permit), next)))
         });
         let puts = reads.map_ok(async |(extent, parts, _permit)| {
-            let max_timestamp =
-                Some(extent.max_timestamp).filter(|it| *it >= 0).unwrap_or(archive.now().wall_ms);
+            let max_timestamp = Some(extent.max_timestamp)
+                .filter(|time_ms| *time_ms >= 0)
+                .unwrap_or(archive.now().wall_ms);
             Ok(Extent { object: archive.put(prefix, parts).await?, max_timestamp, ..extent })
         });
-        let (mut puts, mut extents) =
-            (puts.try_buffered(limits.transfer_count).boxed_local(), Vec::new());
+        let mut puts = puts.try_buffered(limits.transfer_count).boxed_local();
+        let mut extents = Vec::new();
         loop {
             match puts.try_next().await {
                 Ok(Some(extent)) => extents.push(extent),
@@ -226,8 +200,10 @@ impl Leader {
     /// While clients write, loads an object's records within the budget for background work. Recent
     /// records are cached, so tiering keeps up with its producers.
     async fn load_cold(&self, from: u64) -> Result {
-        let (archive, log) = (&*self.archive, self.view.log().clone());
-        let (budget, size) = (archive.calls.device_budget(), archive.limits.object_size);
+        let archive = &*self.archive;
+        let log = self.view.log().clone();
+        let budget = archive.calls.device_budget();
+        let size = archive.limits.object_size;
         if budget.is_busy(archive.now().mono_ms) && !log.is_resident(from, size) {
             let mut due_ms = archive.cold_read_due_ms.lock().await;
             archive.sleep(due_ms.saturating_sub(archive.now().mono_ms)).await;
@@ -241,7 +217,8 @@ impl Leader {
     /// An empty batch for offsets that neither tier has. The two causes cannot be told apart, and
     /// after an unsafe recovery the older records must stay readable.
     fn hole(&self, start: u64, end: u64) -> (Extent, Vec<Bytes>) {
-        let (partition, end) = (named(self.view.key()), end.min(start + Batch::GAP_LENGTH));
+        let partition = named(self.view.key());
+        let end = end.min(start + Batch::GAP_LENGTH);
         tracing::error!(
             %partition, start, end,
             "these offsets are neither on the disk nor in the manifest, and consumers will skip \
@@ -262,8 +239,8 @@ fn read(log: &LogView, start: u64, size: usize, end: u64) -> Result<(Extent, Vec
     if slice.is_empty() || log.start() > start {
         return Err(unavailable("the log has changed during the upload"));
     }
-    let headers = slice.batches.iter().flat_map(|it| headers(it));
-    let max_timestamp = headers.fold(-1, |latest, (_, it)| it.max_timestamp().max(latest));
+    let headers = slice.batches.iter().flat_map(|batches| headers(batches));
+    let max_timestamp = headers.fold(-1, |latest, (_, header)| header.max_timestamp().max(latest));
     let extent = Extent {
         start,
         end: slice.next_offset,

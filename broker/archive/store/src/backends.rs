@@ -1,12 +1,10 @@
-//! The four kinds of stores.
+//! The clients for S3, GCS and Azure Blob Storage.
 
-use std::os::unix::fs::DirBuilderExt;
 use std::sync::Arc;
 
-use object_store::aws::AmazonS3Builder;
+use object_store::aws::{AmazonS3Builder, Checksum};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
-use object_store::local::LocalFileSystem;
 use object_store::prefix::PrefixStore;
 use object_store::{ObjectStore, RetryConfig};
 use synod_node::config::ObjectStoreConfig;
@@ -19,10 +17,6 @@ pub(crate) fn split_url(config: &ObjectStoreConfig) -> (&str, &str) {
     config.url.as_deref().and_then(|it| it.split_once("://")).unwrap_or_default()
 }
 
-pub(crate) fn is_directory(config: &ObjectStoreConfig) -> bool {
-    split_url(config).0 == "file"
-}
-
 fn split_path(path: &str) -> (&str, &str) {
     path.split_once('/').unwrap_or((path, ""))
 }
@@ -32,15 +26,9 @@ pub(crate) fn build(
     credentials: &Credentials,
 ) -> Result<Arc<dyn ObjectStore>, Box<dyn std::error::Error>> {
     let (scheme, path) = split_url(config);
-    if is_directory(config) {
-        // Backups have the users' SCRAM keys.
-        let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
-        created.map_err(|error| format!("cannot create {path}: {error}"))?;
-        return Ok(Arc::new(
-            LocalFileSystem::new_with_prefix(path)?.with_fsync(true).with_automatic_cleanup(true),
-        ));
-    }
-    let endpoint = config.endpoint_url.as_deref().map(|it| it.trim_end_matches('/'));
+    let (bucket, prefix) = split_path(path);
+    let endpoint = endpoint(config, bucket);
+    let endpoint = endpoint.as_deref();
     macro_rules! finish {
         ($builder:expr, $endpoint_key:literal) => {{
             // The archive retries, where the simulator sees it.
@@ -53,19 +41,8 @@ pub(crate) fn build(
             Box::new(builder.build()?)
         }};
     }
-    let (bucket, prefix) = split_path(path);
     let (store, prefix): (Box<dyn ObjectStore>, _) = match scheme {
-        "s3" => {
-            let builder =
-                AmazonS3Builder::new().with_bucket_name(bucket).with_disable_bulk_delete(true);
-            (
-                finish!(
-                    builder.with_region(config.region.as_deref().unwrap_or("us-east-1")),
-                    "endpoint"
-                ),
-                prefix,
-            )
-        }
+        "s3" => (finish!(s3(config, bucket)?, "endpoint"), prefix),
         "gs" => {
             (finish!(GoogleCloudStorageBuilder::new().with_bucket_name(bucket), "base_url"), prefix)
         }
@@ -85,4 +62,32 @@ pub(crate) fn build(
         }
     };
     Ok(Arc::new(PrefixStore::new(store, prefix)))
+}
+
+/// The library expects a virtual-hosted endpoint to name its bucket already.
+fn endpoint(config: &ObjectStoreConfig, bucket: &str) -> Option<String> {
+    let url = config.endpoint_url.as_deref()?.trim_end_matches('/');
+    match config.virtual_hosted {
+        true => Some(url.replacen("://", &format!("://{bucket}."), 1)),
+        false => Some(url.into()),
+    }
+}
+
+fn s3(config: &ObjectStoreConfig, bucket: &str) -> object_store::Result<AmazonS3Builder> {
+    let mut builder = AmazonS3Builder::new()
+        .with_bucket_name(bucket)
+        .with_region(config.region.as_deref().unwrap_or("us-east-1"))
+        .with_virtual_hosted_style_request(config.virtual_hosted)
+        .with_disable_bulk_delete(true);
+    if config.upload_checksum {
+        // The signature needs this digest anyway.
+        builder = builder.with_checksum_algorithm(Checksum::SHA256);
+    }
+    if let Some(algorithm) = config.server_side_encryption.as_deref() {
+        builder = builder.with_config("aws_server_side_encryption".parse()?, algorithm);
+    }
+    if let Some(key) = config.kms_key_id.as_deref() {
+        builder = builder.with_config("aws_sse_kms_key_id".parse()?, key);
+    }
+    Ok(builder)
 }

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use synod_node::config::ObjectStoreConfig;
 
-use crate::backends::{is_directory, split_url};
+use crate::backends::split_url;
 
 const MAX_FILE_SIZE: u64 = 1 << 20;
 const MESSAGE_LENGTH: usize = 500;
@@ -38,7 +38,6 @@ impl Credentials {
     pub(crate) fn read(config: &ObjectStoreConfig) -> Result<Credentials, String> {
         let scheme = split_url(config).0;
         match (&config.credentials_file, config.credentials_source.as_deref()) {
-            _ if is_directory(config) => Ok(Credentials::default()),
             (Some(path), _) => {
                 let values = read_file(path).and_then(|it| parse(&it));
                 let selected = values.and_then(|it| select(scheme, |name| it.get(name).cloned()));

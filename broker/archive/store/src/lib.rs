@@ -1,10 +1,13 @@
-//! The [`Store`] that `object_store.url` names, through the `object_store` crate.
+//! The [`Store`] that `object_store.url` names: a directory, or a bucket through the
+//! `object_store` crate.
 
 mod backends;
 mod credentials;
+mod directory;
 mod http;
 
 use std::cell::RefCell;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +18,7 @@ use synod_archive::{Store, StoreResult};
 use synod_node::config::ObjectStoreConfig;
 
 use crate::credentials::Credentials;
+use crate::directory::Directory;
 
 /// Enough for sixteen objects of 4 MiB that share 1 MB/s.
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -35,10 +39,11 @@ struct Client {
 /// # Errors
 /// The credentials or the CAs are missing or invalid.
 pub fn open(config: &ObjectStoreConfig) -> Result<Box<dyn Store>, String> {
-    let client = Client { config: config.clone(), connection: RefCell::default() };
-    if !backends::is_directory(config) {
-        client.connection()?;
+    if let Some(root) = config.directory() {
+        return Ok(Box::new(Directory(root.into())));
     }
+    let client = Client { config: config.clone(), connection: RefCell::default() };
+    client.connection()?;
     Ok(Box::new(client))
 }
 
@@ -95,6 +100,15 @@ impl Store for Client {
                     store.get_range(&path, 0..max_size + 1).await.map(Some)
                 }
                 found => found?.bytes().await.map(Some),
+            }
+        })
+    }
+
+    fn read_range(&self, name: &str, range: Range<u64>) -> StoreResult<Option<Bytes>> {
+        self.request(name, |store, path| async move {
+            match store.get_range(&path, range).await {
+                Err(Error::NotFound { .. }) => Ok(None),
+                found => found.map(Some),
             }
         })
     }

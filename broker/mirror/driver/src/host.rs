@@ -47,6 +47,10 @@ impl Host {
         &self.broker.hub
     }
 
+    pub(super) fn registry(&self) -> &synod_registry::Client {
+        &self.broker.registry
+    }
+
     pub(super) fn credentials_dir(&self) -> &Path {
         &self.broker.config.mirror_credentials_dir
     }
@@ -73,6 +77,7 @@ impl Host {
     pub(super) async fn ask(&self, ask: Ask) -> Result<Outcomes<()>, AdminError> {
         match wait(|reply| self.broker.calls.ask(ask, reply)).await.transpose()? {
             Some(Answer::Items(outcomes)) => Ok(outcomes),
+            Some(Answer::Done(outcome)) => Ok(vec![outcome]),
             _ => Err(NotDone::Unknown.into()),
         }
     }

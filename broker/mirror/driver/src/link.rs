@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod_client::admin::Admin;
 use synod_client::cluster::Metadata;
@@ -12,7 +13,7 @@ use synod_mirror::Fault;
 use synod_node::text::shown;
 use synod_wire::ErrorCode;
 use synod_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use synod_wire::mirror::{MirrorSettings, SourceQuery};
+use synod_wire::mirror::MirrorSettings;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -80,7 +81,7 @@ impl Link {
     /// `None` if the source is Kafka or an older Synod.
     pub(super) async fn query<T: DeserializeOwned>(
         &self,
-        query: &SourceQuery,
+        query: &(impl Serialize + Sync),
     ) -> Result<Option<T>, Fault> {
         match self.admin().await?.job_command("mirror", query).await {
             Err(

@@ -3,6 +3,7 @@
 //! It has at most one read, one append and one report in flight. It decides what to append or to
 //! report only while its whole log is decided and the metadata shows its last report.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use synod_log::batch::Batch;
@@ -56,6 +57,8 @@ pub(super) struct Subject<'a> {
     place: Place,
     state: MirrorState,
     known: Arc<MirroredPartition>,
+    /// Whether the copy keeps the records that the source deletes.
+    is_protected: bool,
 }
 
 impl<'a> Subject<'a> {
@@ -73,11 +76,16 @@ impl<'a> Subject<'a> {
             },
             state: topic.mirror_state()?,
             known: topic.partition(partition)?.mirror.clone().unwrap_or_default(),
+            is_protected: topic.has_record_protection(),
         })
     }
 
     fn end(&self) -> u64 {
         self.view.log_end()
+    }
+
+    fn divergent_offsets(&self) -> Option<Range<u64>> {
+        divergent_offsets(&self.known, self.end(), |epoch| self.view.reader().end_as_of(epoch))
     }
 
     /// The next version of the metadata, as yet unchanged.
@@ -259,7 +267,7 @@ impl Leader {
                 // A replica that is copied later must see every open transaction, or it would not
                 // abort it in a failover.
                 let own_start = source_start.min(it.view.last_stable_offset());
-                if own_start > it.view.start() {
+                if own_start > it.view.start() && !it.is_protected {
                     self.appends.calls().delete_here(it.view.key(), own_start);
                 }
                 let run = Run::new((end, start), batches, || it.view.log().open_transactions())?;
@@ -294,10 +302,10 @@ impl Leader {
             });
             return Ok(());
         }
-        // What lies before the start is about to be deleted.
-        if known.start.is_some_and(|start| end >= start) {
-            let divergent =
-                divergent_offsets(known, end, |epoch| it.view.reader().end_as_of(epoch));
+        // What lies before the start is about to be deleted, unless it is protected.
+        let reaches_start = known.start.is_some_and(|start| end >= start);
+        if reaches_start || it.is_protected {
+            let divergent = it.divergent_offsets();
             if divergent.is_some()
                 && divergent != known.divergent
                 && self.reads.calls().image().has_level(JOB_LEVEL)
@@ -307,6 +315,8 @@ impl Leader {
                 return Ok(());
             }
             check_shared(known, divergent)?;
+        }
+        if reaches_start {
             check_prefix(known, end, source)?;
         }
         self.source_epoch = Some(source.leader_epoch);
@@ -395,7 +405,11 @@ impl Leader {
         let source = self.lag.source_end.map(|(end, _)| (self.source_epoch.unwrap_or(-1), end));
         let seal = Some(Seal { copied_end, end, aborted: open, source });
         let synced_ms = self.lag.synced.map_or(it.known.synced_ms, |it| it.wall_ms);
-        self.send(MirroredPartition { seal, synced_ms, ..it.next() });
+        // A failover can come before a reversed mirror has compared its log with the source's.
+        let can_report = self.reads.calls().image().has_level(JOB_LEVEL);
+        let divergent = it.divergent_offsets().filter(|_| can_report);
+        let divergent = divergent.or_else(|| it.known.divergent.clone());
+        self.send(MirroredPartition { seal, synced_ms, divergent, ..it.next() });
     }
 
     fn send(&mut self, next: MirroredPartition) {

@@ -86,6 +86,10 @@ pub enum PlantedBug {
     RemovalsNotSaved,
     /// A start takes a checkpoint for the state of the whole log.
     CheckpointTakenForAll,
+    /// The schema registry checks no compatibility.
+    SchemaUnchecked,
+    /// The schema registry reports an id as unknown without asking a quorum who leads.
+    SchemaReadUnconfirmed,
     /// A token that once held the lock is not compared again before the append.
     FenceLowered,
     /// A broker that leads again goes by the fence that it had. Left to the model check.

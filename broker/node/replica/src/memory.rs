@@ -28,6 +28,7 @@ pub struct Budgets {
     pub transactional_ids: Arc<Budget>,
     pub open_transactions: Arc<Budget>,
     pub queues: Arc<Budget>,
+    pub schemas: Arc<Budget>,
 }
 
 impl Budgets {
@@ -60,10 +61,11 @@ impl Budgets {
                 "end transactions sooner",
             ),
             queues: budget("queues", config.queues, "stop unused share groups"),
+            schemas: budget("schemas", config.schemas, "delete unused schemas permanently"),
         }
     }
 
-    pub fn all(&self) -> [&Budget; 7] {
+    pub fn all(&self) -> [&Budget; 8] {
         [
             &self.producers,
             &self.offsets,
@@ -72,6 +74,7 @@ impl Budgets {
             &self.open_transactions,
             &self.queues,
             &self.schedules,
+            &self.schemas,
         ]
     }
 }

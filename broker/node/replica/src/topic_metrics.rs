@@ -40,6 +40,8 @@ pub struct TopicMetrics {
     pub produce_requests: Counter,
     /// Partitions of Fetch requests, refused ones included.
     pub fetch_requests: Counter,
+    /// Records that failed schema validation, whether they were rejected or not.
+    pub schema_violations: Counter,
 }
 
 /// The counters of all topics.

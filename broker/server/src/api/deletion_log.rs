@@ -59,7 +59,7 @@ impl<'a> Requester<'a> {
 }
 
 fn affects_retention(setting: &str) -> bool {
-    ["retention", "cleanup.policy", "deletion.protection"].iter().any(|it| setting.contains(it))
+    ["retention", "cleanup.policy", ".protection"].iter().any(|it| setting.contains(it))
 }
 
 impl Deletion<'_> {

@@ -9,7 +9,7 @@ use tokio::task::spawn_blocking;
 use crate::limits::INLINE_LISTING_COUNT;
 
 /// Builds a response that lists about `count` topics or partitions.
-pub(super) async fn build<T: Send + 'static>(
+pub(crate) async fn build<T: Send + 'static>(
     count: usize,
     list: impl FnOnce() -> T + Send + 'static,
 ) -> T {

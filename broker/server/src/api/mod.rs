@@ -8,14 +8,16 @@ mod configs;
 mod deletion_log;
 mod error_codes;
 pub(crate) mod groups;
-mod listing;
+pub(crate) mod listing;
 mod named;
 mod once;
+pub(crate) mod operations;
 pub(crate) mod queues;
 #[cfg(test)]
 mod reading_tests;
 pub(crate) mod records;
 mod response_body;
+pub(crate) mod schemas;
 mod security;
 mod timeout;
 pub(crate) mod topics;
@@ -149,7 +151,8 @@ impl Call {
 pub(crate) async fn start(context: &Context, frame: InboundFrame) -> Result<Pending, ApiError> {
     let started = Instant::now();
     let InboundFrame { body, share } = frame;
-    context.entry().note_request(started, LENGTH_SIZE + body.len());
+    let size = LENGTH_SIZE + body.len();
+    context.entry().note_request(started, size);
     let (header, reader) = read_header(body)?;
     context.note_client(header.client_id.as_deref());
     redirects::classify(context.entry(), header.key(), header.api_version, &reader);
@@ -166,6 +169,9 @@ pub(crate) async fn start(context: &Context, frame: InboundFrame) -> Result<Pend
     }
     let mut pending = if key == produce::KEY {
         context.timed(pin!(produce::start(call, reader, share))).await?
+    } else if key == ApiKey::OPERATE_CLUSTER.0 && size > operations::SHORT_SIZE {
+        let pending = context.timed(lazy(|_| dispatch(call, reader))).await?;
+        pending.inspect(move |_| drop(share)).boxed_local()
     } else {
         let pending = context.timed(lazy(|_| dispatch(call, reader))).await?;
         // Release the memory budget: the decoded request keeps only names.
@@ -179,13 +185,6 @@ pub(crate) async fn start(context: &Context, frame: InboundFrame) -> Result<Pend
     Ok(pending
         .inspect(move |_| context.broker().metrics().request(key, started.elapsed()))
         .boxed_local())
-}
-
-/// Handles an administrative request that a part of this process makes for a client.
-pub(crate) async fn handle_local(context: &Context, body: Bytes) -> Result<Answer, ApiError> {
-    let (header, reader) = read_header(body)?;
-    let context = context.of_request(&header, rights(header.key()));
-    dispatch(Call { context, header }, reader)?.await
 }
 
 pub(crate) fn read_header(body: Bytes) -> Result<(RequestHeader, Reader), ApiError> {
@@ -335,7 +334,7 @@ apis! {
     add_raft_voter::AddRaftVoterRequest, 0..=1, [Alter Cluster] => operate_cluster::add_voter;
     remove_raft_voter::RemoveRaftVoterRequest, 0..=0, [Alter Cluster]
         => operate_cluster::remove_voter;
-    operate_cluster::OperateClusterRequest, 0..=0, [Alter Cluster] => operate_cluster::handle;
+    operate_cluster::OperateClusterRequest, 0..=1, [Alter Cluster] => operations::handle;
     sasl_handshake::SaslHandshakeRequest, 0..=1, [] => sasl::handshake;
     sasl_authenticate::SaslAuthenticateRequest, 0..=2, [] => sasl::authenticate;
 }

@@ -37,7 +37,7 @@ impl ConnectionError {
             Self::Frame(Io(error)) | Self::Io(error) => {
                 return tracing::debug!(%peer, %error, "client connection lost");
             }
-            Self::Login(mechanism, Failure { user, reason }) => {
+            Self::Login(mechanism, Failure { user, reason, .. }) => {
                 metrics.security.failed_logins.add(1);
                 let (user, reason, listener) =
                     (field(user), field(reason), context.listener_name());

@@ -1,19 +1,18 @@
 //! Accepting connections and handing them to shards.
 
-use std::collections::HashMap;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::os::fd::AsFd;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::io::Errno;
-use rustix::net::{Shutdown, bind, listen, shutdown};
-use synod_log::descriptors::may_keep_connection;
+use rustix::net::{bind, listen};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
 use crate::broker::Broker;
+use crate::connection_slots::{ConnectionSlot, ConnectionSlots};
 use crate::context::Context;
 use crate::net::{SharedSocket, plain};
 use crate::open_connections::Registration;
@@ -27,76 +26,6 @@ pub(crate) struct Accepted {
     pub(crate) registration: Registration,
     pub(crate) listener: Arc<Listener>,
     pub(crate) slot: ConnectionSlot,
-}
-
-/// Enforces the connection limits, in total and per IP address.
-#[derive(Clone, Debug)]
-pub(crate) struct ConnectionSlots {
-    taken: Arc<Mutex<Taken>>,
-}
-
-#[derive(Debug, Default)]
-struct Taken {
-    total_limit: usize,
-    address_limit: usize,
-    /// Per-address overrides of `address_limit`.
-    own_limits: HashMap<IpAddr, usize>,
-    total: usize,
-    by_address: HashMap<IpAddr, usize>,
-}
-
-/// One connection's slot in [`ConnectionSlots`], released on drop.
-#[derive(Debug)]
-pub(crate) struct ConnectionSlot {
-    address: IpAddr,
-    taken: Arc<Mutex<Taken>>,
-}
-
-impl ConnectionSlots {
-    pub(crate) fn new(total_limit: usize, address_limit: usize) -> ConnectionSlots {
-        let taken = Taken { total_limit, address_limit, ..Taken::default() };
-        ConnectionSlots { taken: Arc::new(Mutex::new(taken)) }
-    }
-
-    /// Sets the limits for new connections. Existing connections stay open.
-    pub(crate) fn set_limits(&self, (total_limit, address_limit): (usize, usize)) {
-        let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
-        (taken.total_limit, taken.address_limit) = (total_limit, address_limit);
-    }
-
-    /// Sets the per-address overrides for new connections.
-    pub(crate) fn set_address_limits(&self, limits: HashMap<IpAddr, usize>) {
-        self.taken.lock().unwrap_or_else(PoisonError::into_inner).own_limits = limits;
-    }
-
-    /// Takes a slot for a connection from `address`, unless a limit is reached. `socket` is used to
-    /// check that enough file descriptors remain.
-    pub(crate) fn take(&self, address: IpAddr, socket: impl AsFd) -> Option<ConnectionSlot> {
-        let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
-        let from_address = taken.by_address.get(&address).copied().unwrap_or(0);
-        if taken.total >= taken.total_limit
-            || from_address >= *taken.own_limits.get(&address).unwrap_or(&taken.address_limit)
-            || !may_keep_connection(socket, taken.total)
-        {
-            return None;
-        }
-        taken.total += 1;
-        taken.by_address.insert(address, from_address + 1);
-        Some(ConnectionSlot { address, taken: self.taken.clone() })
-    }
-}
-
-impl Drop for ConnectionSlot {
-    fn drop(&mut self) {
-        let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
-        taken.total -= 1;
-        if let Some(count) = taken.by_address.get_mut(&self.address) {
-            *count -= 1;
-            if *count == 0 {
-                taken.by_address.remove(&self.address);
-            }
-        }
-    }
 }
 
 /// Accepts until the broker stops, spreading connections evenly over the shards.
@@ -162,10 +91,12 @@ pub(crate) async fn accept_loop(
 /// Refuses connections until `end`. franz-go leaves a broker only if it cannot connect; after a
 /// reset it sends its request to the same broker again, for 30 s.
 async fn refuse_until(port: TcpListener, end: impl Future) -> TcpListener {
-    let address = port.local_addr();
-    let address = address.ok().filter(|_| shutdown(&port, Shutdown::Read).is_ok());
+    let Some(address) = port.local_addr().ok().filter(|_| synod_system::stop_listening(&port))
+    else {
+        reset_until(&port, end).await;
+        return port;
+    };
     end.await;
-    let Some(address) = address else { return port };
     loop {
         match listen_again(&port, address) {
             Ok(port) => return port,
@@ -175,6 +106,20 @@ async fn refuse_until(port: TcpListener, end: impl Future) -> TcpListener {
             ),
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
+/// The next best thing on a system whose listeners cannot refuse connections.
+async fn reset_until(port: &TcpListener, end: impl Future) {
+    let reset_all = async {
+        while let Ok((client, _)) = port.accept().await {
+            let _ = client.set_zero_linger();
+        }
+        std::future::pending().await
+    };
+    tokio::select! {
+        _ = end => {}
+        () = reset_all => {}
     }
 }
 
@@ -212,24 +157,5 @@ mod tests {
             port = refuse_until(port, refused).await;
             tokio::try_join!(port.accept(), connect()).unwrap();
         }
-    }
-
-    #[test]
-    fn total_and_per_address_connection_limits_are_enforced() {
-        let slots = ConnectionSlots::new(3, 2);
-        let (a, b) = (IpAddr::from([127, 0, 0, 1]), IpAddr::from([127, 0, 0, 2]));
-        let take = |address| slots.take(address, std::io::stdin());
-        let first = take(a).expect("free");
-        let _second = take(a).expect("free");
-        assert!(take(a).is_none(), "two of one address");
-        let _third = take(b).expect("free");
-        assert!(take(b).is_none(), "three in all");
-        drop(first);
-        assert!(take(b).is_some());
-        slots.set_limits((2, 2));
-        assert!(take(b).is_none(), "two in all from now on");
-        slots.set_limits((9, 1));
-        slots.set_address_limits([(a, 2)].into());
-        assert!(take(a).is_some() && take(b).is_none(), "each has one, and only a may have two");
     }
 }

@@ -137,11 +137,14 @@ impl Login<'_> {
                 }
                 Err(failure) => failure,
             };
+            let mut text = format!("Authentication failed: invalid credentials for {mechanism}");
+            if failure.is_public {
+                text = format!("{text}: {}", failure.reason);
+            }
             // Report the failure now, because the connection may be closed during the delay.
             ConnectionError::Login(mechanism.name(), failure).report(self.context);
             sleep_until(arrived + LOGIN_FAILURE_DELAY).await;
             if let Some(header) = header {
-                let text = format!("Authentication failed: invalid credentials for {mechanism}");
                 let refusal = SaslAuthenticateResponse {
                     error_code: ErrorCode::SASL_AUTHENTICATION_FAILED,
                     error_message: Some(text.into()),

@@ -7,5 +7,5 @@ mod login;
 pub(crate) mod order;
 mod serving;
 
-pub(crate) use listener::{Accepted, ConnectionSlots, accept_loop};
+pub(crate) use listener::{Accepted, accept_loop};
 pub(crate) use serving::serve;

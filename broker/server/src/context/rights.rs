@@ -163,7 +163,7 @@ impl Context {
             _ if config.super_users.iter().any(|it| access.principals().any(|own| own == it)) => {
                 None
             }
-            Some(name) => Some(acls.decide(access, name)),
+            Some(name) => Some(image.decide_access(access, name)),
             None => Some(acls.decide_any(access)),
         };
         let is_allowed = decision.is_none_or(|it| it.allows(config.allow_without_rules));
@@ -184,6 +184,9 @@ impl Context {
                     resource_type = access.resource_type.name(),
                     resource = name.map(field),
                     rule = field(&rule()),
+                    groups = access
+                        .has_unknown_groups()
+                        .then_some("unknown: the token lacks oauth.groups_claim"),
                     "{}", if is_allowed { "allowed" } else { "denied" }
                 )
             };

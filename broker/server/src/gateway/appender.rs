@@ -29,8 +29,13 @@ const BATCH_COUNT: usize = 1000;
 /// Bytes of the jobs that wait for one partition. Their clients may have disconnected.
 const WAITING_SIZE: usize = 64 << 20;
 
-/// A partition, and whether the jobs have deduplication ids.
-type Lane = (PartitionKey, bool);
+/// The jobs that can share a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Lane {
+    key: PartitionKey,
+    /// Whether they have deduplication ids.
+    has_ids: bool,
+}
 
 type Done = oneshot::Sender<Result<u64, JobError>>;
 
@@ -65,15 +70,19 @@ fn memory_of(job: &NewJob) -> usize {
 
 impl Appender {
     pub(super) fn new(broker: Arc<Broker>) -> Appender {
-        let (lanes, batch_count) = Default::default();
-        Appender { broker, runtime: Handle::current(), lanes, batch_count }
+        Appender {
+            broker,
+            runtime: Handle::current(),
+            lanes: Mutex::default(),
+            batch_count: AtomicU64::new(0),
+        }
     }
 
     /// Queues the jobs at once and in order. Each result is an offset.
     pub(super) fn append(self: &Arc<Self>, jobs: Vec<(PartitionKey, NewJob, Done)>) {
         let mut lanes = self.lanes();
         for (key, job, done) in jobs {
-            let lane = (key, job.deduplication_id.is_some());
+            let lane = Lane { key, has_ids: job.deduplication_id.is_some() };
             let waiting = lanes.entry(lane).or_insert_with(|| {
                 self.runtime.spawn(self.clone().run(lane));
                 Waiting::default()
@@ -91,13 +100,18 @@ impl Appender {
         while let Some((builder, waiters)) = self.next_batch(lane) {
             match self.write(lane, builder).await {
                 Ok(offsets) => {
-                    waiters.into_iter().zip(offsets).for_each(|(it, at)| drop(it.send(Ok(at))))
+                    for (waiter, offset) in waiters.into_iter().zip(offsets) {
+                        let _ = waiter.send(Ok(offset));
+                    }
                 }
                 // Later jobs must not overtake these, and would wait as long again.
                 Err(error) => {
                     let later = self.lanes().remove(&lane).unwrap_or_default().jobs;
-                    let all = waiters.into_iter().chain(later.into_iter().map(|it| it.1));
-                    return all.for_each(|it| drop(it.send(Err(error.clone()))));
+                    let later = later.into_iter().map(|(_, waiter)| waiter);
+                    for waiter in waiters.into_iter().chain(later) {
+                        let _ = waiter.send(Err(error.clone()));
+                    }
+                    return;
                 }
             }
         }
@@ -105,7 +119,9 @@ impl Appender {
 
     /// Removes the lane if no job waits.
     fn next_batch(&self, lane: Lane) -> Option<(BatchBuilder, Vec<Done>)> {
-        let (mut builder, mut waiters, now_ms) = (BatchBuilder::new(), Vec::new(), unix_time_ms());
+        let mut builder = BatchBuilder::new();
+        let mut waiters = Vec::new();
+        let now_ms = unix_time_ms();
         let mut lanes = self.lanes();
         let waiting = lanes.get_mut(&lane)?;
         while builder.size() < BATCH_SIZE
@@ -127,10 +143,11 @@ impl Appender {
 
     async fn write(
         &self,
-        (key, has_ids): Lane,
+        Lane { key, has_ids }: Lane,
         builder: BatchBuilder,
     ) -> Result<Vec<u64>, JobError> {
-        let (broker, count) = (&*self.broker, builder.count());
+        let broker = &*self.broker;
+        let count = builder.count();
         let number = self.batch_count.fetch_add(1, Ordering::Relaxed);
         let random = broker.incarnation().0.as_slice().get_u64();
         let stamp = ProducerStamp {
@@ -140,10 +157,16 @@ impl Appender {
         };
         let batch = builder.build(Compression::None, stamp).map_err(unavailable)?;
         if has_ids {
-            return repeat(broker, key, || AppendOnce(batch.clone()), |it| it.map_err(of_code))
-                .await;
+            return repeat(
+                broker,
+                key,
+                || AppendOnce(batch.clone()),
+                |result| result.map_err(of_code),
+            )
+            .await;
         }
-        let base = repeat(broker, key, || Append(batch.clone()), |it| it.map_err(of_code)).await?;
+        let base =
+            repeat(broker, key, || Append(batch.clone()), |result| result.map_err(of_code)).await?;
         Ok((base..).take(count).collect())
     }
 
@@ -159,5 +182,18 @@ fn of_code(code: i16) -> JobError {
         }
         code if code.is_retriable() => unavailable(code.message()),
         code => JobError::Invalid(format!("the topic has rejected the job: {code}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn client_may_retry_unless_the_topic_has_rejected_its_job() {
+        let error = |code: ErrorCode| of_code(code.code());
+        assert!(matches!(error(ErrorCode::NOT_LEADER_OR_FOLLOWER), JobError::Unavailable(_)));
+        assert!(matches!(error(ErrorCode::THROTTLING_QUOTA_EXCEEDED), JobError::Throttled(_)));
+        assert!(matches!(error(ErrorCode::MESSAGE_TOO_LARGE), JobError::Invalid(_)));
     }
 }

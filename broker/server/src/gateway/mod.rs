@@ -6,6 +6,8 @@
 mod admin;
 mod appender;
 mod ids;
+mod maintenance;
+mod moves;
 mod port;
 mod receive;
 mod send;
@@ -18,10 +20,12 @@ use std::time::Duration;
 pub use admin::{Counts, QueueInfo};
 pub use port::{Client, Request, Service};
 pub use session::Session;
-use session::Shared;
+use session::{Interface, Shared};
+pub use synod_node::metadata::queue::{MoveStatus, MoveTask, QueueImage};
 use synod_wire::jobs::JobsOf;
 
 use crate::broker::Broker;
+use crate::http::Health;
 use crate::security::Listener;
 
 /// How long a stopping broker waits for the operations in flight.
@@ -39,14 +43,24 @@ impl Gateway {
     pub(crate) fn jobs(&self) -> JobsOf {
         let shared = self.0.clone();
         Arc::new(move |user, groups, peer| {
-            let session = Session::new(&shared, "synod-console", user, peer);
+            let session = Session::new(&shared, Interface::HTTP, user, peer);
             session.context.set_groups(groups.into());
             Box::new(session)
         })
     }
 
-    pub(crate) fn port(&self, listener: Arc<Listener>, service: Service) -> port::Port {
-        port::Port::new(self.0.clone(), listener, service)
+    pub(crate) fn port(
+        &self,
+        listener: Arc<Listener>,
+        service: Service,
+        health: Health,
+    ) -> port::Port {
+        port::Port::new(self.0.clone(), listener, service, health)
+    }
+
+    /// Does the background work for queues. It never returns, and may be dropped at any time.
+    pub(crate) async fn maintain(&self) {
+        tokio::join!(maintenance::run(&self.0.broker), moves::run(&self.0));
     }
 
     /// Ends the long polls, rejects new operations, and waits for the others.

@@ -1,48 +1,37 @@
 //! The SQS port: accepts HTTP connections, limits their resources, and passes requests on.
 
 use std::convert::Infallible;
-use std::net::IpAddr;
+use std::future::pending;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::LocalBoxFuture;
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::Response;
-use hyper::body::{Body, Incoming};
+use futures_util::future::{FutureExt, LocalBoxFuture};
+use http_body_util::Full;
+use hyper::body::Incoming;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper::{Response, StatusCode};
+use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Notify, Semaphore};
-use tokio::task::{LocalSet, spawn_local, yield_now};
-use tokio::time::{sleep, timeout};
+use tokio::sync::Notify;
+use tokio::task::{LocalSet, spawn_local};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::STOP_TIMEOUT;
-use super::session::{Session, Shared};
-use crate::clients::ConnectionSlots;
+use super::session::{Interface, Session, Shared};
 use crate::clock::unix_time_ms;
-use crate::net::{Stream, plain};
+use crate::connection_slots::ConnectionSlots;
+use crate::http::{Health, Readiness};
+use crate::http_port::{Bodies, HttpPort, IDLE_TIMEOUT, READ_TIMEOUT, http1};
+use crate::metrics::http_ports::PortKind;
+use crate::metrics::sqs::SqsMetrics;
+use crate::net::Stream;
 use crate::security::Listener;
 use crate::security::audit::{AUDIT, field};
-
-/// Bytes of a request's head, and of its body: JSON can take six for one byte of a message.
-const HEAD_SIZE: usize = 16 << 10;
-const BODY_SIZE: usize = 7 << 20;
-
-/// Bytes of all bodies that are larger than a head. Further ones wait.
-const BODY_BUDGET: usize = 64 << 20;
-
-/// How long a connection may be idle. Load balancers expect more than a minute.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
-
-/// How long a TLS handshake or a body may take.
-const READ_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// Pause after a failed accept, which means the process is out of descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A request with its body, or with the reason why that was not read.
 pub type Request = hyper::Request<Result<Bytes, &'static str>>;
@@ -61,20 +50,42 @@ pub(crate) struct Port {
     shared: Arc<Shared>,
     listener: Arc<Listener>,
     service: Service,
-    budget: Semaphore,
+    health: Health,
+    bodies: Bodies,
 }
 
 /// One connection.
 #[derive(Debug)]
 pub struct Client {
     port: Rc<Port>,
+    http: HttpPort,
     peer: IpAddr,
     authenticated: Notify,
 }
 
 impl Port {
-    pub(super) fn new(shared: Arc<Shared>, listener: Arc<Listener>, service: Service) -> Port {
-        Port { shared, listener, service, budget: Semaphore::new(BODY_BUDGET) }
+    pub(super) fn new(
+        shared: Arc<Shared>,
+        listener: Arc<Listener>,
+        service: Service,
+        health: Health,
+    ) -> Port {
+        shared.broker.metrics().sqs.get_or_init(SqsMetrics::default);
+        Port { shared, listener, service, health, bodies: Bodies::default() }
+    }
+
+    fn metrics(&self) -> &SqsMetrics {
+        self.shared.broker.metrics().sqs.get_or_init(SqsMetrics::default)
+    }
+
+    /// The response to a load balancer. It is not authenticated, so it gets no reason.
+    fn readiness(&self) -> Response<Full<Bytes>> {
+        if self.health.readiness() == Readiness::Ready && !self.shared.stop.is_cancelled() {
+            return Response::new("ready\n".into());
+        }
+        let mut response = Response::new("not ready\n".into());
+        *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+        response
     }
 
     pub(crate) async fn serve(
@@ -83,38 +94,24 @@ impl Port {
         slots: ConnectionSlots,
         stop: CancellationToken,
     ) {
-        match self.service.needs_login {
-            true => tracing::info!("the SQS API needs keys from `synod access-key create`"),
-            false => tracing::info!("the SQS API accepts any key, as the console needs no login"),
+        if self.service.needs_login {
+            tracing::info!("the SQS API needs keys from `synod access-key create`")
+        } else {
+            tracing::info!("the SQS API accepts any key, as the console needs no login")
         }
-        let tasks = LocalSet::new();
-        tasks.run_until(stop.run_until_cancelled(Rc::new(self).accept(socket, slots))).await;
-        let _ = timeout(STOP_TIMEOUT, tasks).await;
-    }
-
-    async fn accept(self: Rc<Self>, socket: TcpListener, slots: ConnectionSlots) {
-        loop {
-            let Ok((socket, peer)) = socket.accept().await else {
-                sleep(ACCEPT_PAUSE).await;
-                continue;
-            };
-            let peer = plain(peer).ip();
-            let Some(slot) = slots.take(peer, &socket) else {
-                self.shared.broker.metrics().connections.refused.add(1);
-                tracing::warn!(
-                    %peer,
-                    "too many connections; closed a new SQS connection (see limits.connections and \
-                     limits.connections_per_address)"
-                );
-                continue;
-            };
-            let client = Client { port: self.clone(), peer, authenticated: Notify::new() };
+        let metrics = self.shared.broker.metrics().clone();
+        let http = HttpPort::new(PortKind::Sqs, metrics, stop, STOP_TIMEOUT);
+        let port = Rc::new(self);
+        let spawn = |socket, peer: SocketAddr, open| {
+            let authenticated = Notify::new();
+            let client =
+                Client { port: port.clone(), http: http.clone(), peer: peer.ip(), authenticated };
             spawn_local(async move {
                 client.run(socket).await;
-                drop(slot);
+                drop(open);
             });
-            yield_now().await;
-        }
+        };
+        LocalSet::new().run_until(http.accept(socket, Some(&slots), spawn)).await;
     }
 }
 
@@ -122,6 +119,11 @@ impl Client {
     /// Whether the port uses TLS.
     pub fn has_tls(&self) -> bool {
         self.port.listener.config.protocol.has_tls()
+    }
+
+    /// Whether the operator has declared that the disks are encrypted.
+    pub fn has_encrypted_disks(&self) -> bool {
+        self.port.shared.broker.config().sqs.encrypted_disks
     }
 
     /// The cluster's time, in Unix milliseconds.
@@ -138,20 +140,26 @@ impl Client {
     /// Acts for a user whose signature was verified.
     pub fn session(&self, user: &str) -> Session {
         self.authenticated.notify_one();
-        Session::new(&self.port.shared, "sqs", Some(user), self.peer)
+        Session::new(&self.port.shared, Interface::SQS, Some(user), self.peer)
     }
 
     /// Acts for a client without a known key, if the port allows that.
     pub fn anonymous_session(&self) -> Option<Session> {
         let Port { service, shared, .. } = &*self.port;
-        (!service.needs_login).then(|| Session::new(shared, "sqs", None, self.peer))
+        (!service.needs_login).then(|| Session::new(shared, Interface::SQS, None, self.peer))
     }
 
     /// Counts a failed authentication, and writes it to the audit log.
     pub fn note_failure(&self, reason: &str) {
         self.port.shared.broker.metrics().security.failed_logins.add(1);
-        let (host, reason) = (self.peer, field(reason));
+        let host = self.peer;
+        let reason = field(reason);
         tracing::info!(target: AUDIT, %host, listener = "SQS", reason, "authentication failed");
+    }
+
+    /// Counts a request by the names that the protocol gives to its operation and its error.
+    pub fn note_request(&self, operation: &str, error: Option<&str>, latency: Duration) {
+        self.port.metrics().note_request(operation, error, latency);
     }
 
     async fn run(&self, socket: TcpStream) {
@@ -167,43 +175,20 @@ impl Client {
     }
 
     async fn serve(&self, socket: TcpStream) {
-        let _ = socket.set_nodelay(true);
         let handshake = Box::pin(Stream::accept(socket, self.port.listener.tls()));
         let Ok(Ok(Stream(stream))) = timeout(READ_TIMEOUT, handshake).await else { return };
-        let connection = hyper::server::conn::http1::Builder::new()
-            .timer(TokioTimer::new())
-            .header_read_timeout(IDLE_TIMEOUT)
-            .max_buf_size(HEAD_SIZE)
-            .serve_connection(TokioIo::new(stream), service_fn(|request| self.respond(request)));
-        let mut connection = pin!(connection);
-        if self.port.shared.stop.run_until_cancelled(connection.as_mut()).await.is_none() {
-            connection.as_mut().graceful_shutdown();
-            let _ = connection.await;
-        }
+        let respond = |request| self.http.measure(self.respond(request)).map(Ok::<_, Infallible>);
+        let connection =
+            http1(IDLE_TIMEOUT).serve_connection(TokioIo::new(stream), service_fn(respond));
+        self.http.drive(connection, |connection| connection.graceful_shutdown(), pending()).await;
     }
 
-    async fn respond(
-        &self,
-        request: hyper::Request<Incoming>,
-    ) -> Result<Response<Full<Bytes>>, Infallible> {
-        let ((head, mut body), mut _share) = (request.into_parts(), None);
-        let size = body.size_hint().upper().map_or(BODY_SIZE, |size| size as usize);
-        let read = async {
-            if size > BODY_SIZE {
-                // A client reads the error only after it has sent everything.
-                while let Some(Ok(_)) = body.frame().await {}
-                return Err("The request is larger than 7 MiB.");
-            }
-            if size > HEAD_SIZE {
-                _share = self.port.budget.acquire_many(size as u32).await.ok();
-            }
-            let collected = Limited::new(body, BODY_SIZE).collect().await;
-            collected
-                .map(|it| it.to_bytes())
-                .or(Err("The body is incomplete, or larger than 7 MiB."))
-        };
-        let body =
-            timeout(READ_TIMEOUT, read).await.unwrap_or(Err("The body did not arrive in time."));
-        Ok((self.port.service.respond)(Request::from_parts(head, body), self).await.map(Full::new))
+    async fn respond(&self, request: hyper::Request<Incoming>) -> Response<Full<Bytes>> {
+        if request.method().is_safe() && request.uri().path() == "/readyz" {
+            return self.port.readiness();
+        }
+        let (head, body) = request.into_parts();
+        let (body, _share) = self.port.bodies.read(body).await;
+        (self.port.service.respond)(Request::from_parts(head, body), self).await.map(Full::new)
     }
 }

@@ -8,7 +8,8 @@ use futures_util::future::join_all;
 use synod_log::key::PartitionKey;
 use synod_node::calls::Target;
 use synod_node::limits::DECOMPRESSED_SIZE;
-use synod_node::queues::{Acquired, Change, ReceiptKey, Receive, Receiver, Update};
+use synod_node::metadata::SQS_LEVEL;
+use synod_node::queues::{Acquired, Change, ReceiptKey, Receive, ReceiveRuns, Receiver, Update};
 use synod_node::security::QuotaKey;
 use synod_wire::batch::Batches;
 use synod_wire::jobs::{Each, Job, JobError, Outcome, Queue, ReceiptError, ReceiveOptions};
@@ -35,10 +36,15 @@ impl Session {
         options: ReceiveOptions,
     ) -> Result<Vec<Job>, JobError> {
         let deadline = Instant::now() + Duration::from_millis(options.wait_ms);
-        let (topic, shared) = (self.open(queue, CONSUME).await?, &self.shared);
+        let topic = self.open(queue, CONSUME).await?;
+        let shared = &self.shared;
         self.wait_for_quota(QuotaKey::ConsumerByteRate).await?;
-        let id = options.attempt_id.map_or_else(|| random().map(|it| it as u64), Ok)?.max(1);
+        let id = match options.attempt_id {
+            Some(id) => id.max(1),
+            None => (random()? as u64).max(1),
+        };
         let group: Arc<str> = queue.group.as_str().into();
+        self.note_worker(&group);
         let mut keys: Vec<_> = partitions(&topic).collect();
         keys.rotate_left(id as usize % topic.partitions.len());
         if keys.iter().any(|key| self.has_leader(*key)) {
@@ -71,7 +77,8 @@ impl Session {
         id: u64,
         options: &ReceiveOptions,
     ) -> Result<Vec<Job>, JobError> {
-        let (secret, is_repeated) = (random()?, std::cell::Cell::new(options.attempt_id.is_some()));
+        let secret = random()?;
+        let is_repeated = std::cell::Cell::new(options.attempt_id.is_some());
         let new_key = ReceiptKey([secret as u64, (secret >> 64) as u64]);
         let call = || Receive {
             group: group.clone(),
@@ -82,12 +89,20 @@ impl Session {
                 is_repeated: is_repeated.replace(true),
                 lock_ms: options.lock_ms,
                 new_key,
+                takes_runs: false,
             },
         };
-        let acquired =
-            repeat(&self.shared.broker, key, call, |it| it.map_err(of_queue_error)).await?;
-        self.context
-            .charge(QuotaKey::ConsumerByteRate, acquired.batches.iter().map(|it| it.len()).sum());
+        let broker = &self.shared.broker;
+        let judge = |response: Result<Acquired, _>| response.map_err(of_queue_error);
+        let acquired = if options.takes_runs && broker.image().has_level(SQS_LEVEL) {
+            repeat(broker, key, || ReceiveRuns(call()), judge).await?
+        } else {
+            repeat(broker, key, call, judge).await?
+        };
+        self.context.charge(
+            QuotaKey::ConsumerByteRate,
+            acquired.batches.iter().map(|batch| batch.len()).sum(),
+        );
         Ok(jobs_of(key, acquired))
     }
 
@@ -97,17 +112,21 @@ impl Session {
         outcomes: Vec<(String, Outcome)>,
     ) -> Result<Each<()>, JobError> {
         let topic = self.open(queue, CONSUME).await?;
+        let group: Arc<str> = queue.group.as_str().into();
+        self.note_worker(&group);
         let mut results = vec![Err(ReceiptError::Invalid.into()); outcomes.len()];
         let mut by_partition: BTreeMap<u32, (Vec<usize>, Vec<_>)> = BTreeMap::new();
         for (place, (receipt, outcome)) in outcomes.into_iter().enumerate() {
-            let decoded = decode_receipt(&receipt).filter(|it| topic.partition(it.0).is_some());
-            if let Some((partition, receipt)) = decoded {
-                by_partition.entry(partition).or_default().extend([(place, (receipt, outcome))]);
+            if let Some((partition, receipt)) = decode_receipt(&receipt)
+                && topic.partition(partition).is_some()
+            {
+                let (places, outcomes) = by_partition.entry(partition).or_default();
+                places.push(place);
+                outcomes.push((receipt, self.supported(outcome)));
             }
         }
         let settle = async |(partition, (places, outcomes)): (u32, (Vec<usize>, _))| {
-            let call =
-                Update { group: queue.group.as_str().into(), change: Change::Settle(outcomes) };
+            let call = Update { group: group.clone(), change: Change::Settle(outcomes) };
             (places, update(&self.shared.broker, topic.id.partition(partition), call).await)
         };
         for (places, updated) in join_all(by_partition.into_iter().map(settle)).await {
@@ -118,14 +137,26 @@ impl Session {
         }
         Ok(results)
     }
+
+    /// The nearest outcome that all brokers know.
+    fn supported(&self, outcome: Outcome) -> Outcome {
+        match outcome {
+            _ if self.context.image().has_level(SQS_LEVEL) => outcome,
+            Outcome::Delete => Outcome::Accept,
+            Outcome::Unused => Outcome::Release { delay_ms: Some(0), error: None },
+            _ => outcome,
+        }
+    }
 }
 
 fn jobs_of(key: PartitionKey, Acquired { batches, ranges, receipt_key }: Acquired) -> Vec<Job> {
     let batches = batches.into_iter().flat_map(Batches::new).map_while(Result::ok);
     let records = batches.filter_map(|batch| batch.records(DECOMPRESSED_SIZE).ok());
-    let jobs = records.flat_map(|it| it.map_while(Result::ok)).filter_map(|record| {
-        let (partition, offset) = (key.partition, record.offset.cast_unsigned());
-        let delivery_count = ranges.iter().find(|it| it.offsets.contains(&offset))?.delivery_count;
+    let jobs = records.flat_map(|records| records.map_while(Result::ok)).filter_map(|record| {
+        let partition = key.partition;
+        let offset = record.offset.cast_unsigned();
+        let delivery_count =
+            ranges.iter().find(|range| range.offsets.contains(&offset))?.delivery_count;
         let receipt = encode_receipt(partition, receipt_key.sign(offset, delivery_count));
         Some(Job { id: id_of(key, &record), receipt, delivery_count, partition, record })
     });

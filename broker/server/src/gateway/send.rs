@@ -3,23 +3,26 @@
 use std::sync::Arc;
 
 use synod_log::key::PartitionKey;
+use synod_node::controller::queues::QueueRequest;
 use synod_node::kafka_config::TopicConfig;
 use synod_node::metadata::TopicImage;
 use synod_node::partition::ScheduleHeaders;
 use synod_node::security::QuotaKey;
-use synod_wire::batch::HEADER_SIZE;
+use synod_wire::batch::{Batch, BatchBuilder, Compression, HEADER_SIZE, ProducerStamp};
 use synod_wire::jobs::{DEDUPLICATION_ID, Each, JobError, NewJob, Queue, Sent, delay_topic};
 use synod_wire::schedule::{DELAY, TARGET};
-use synod_wire::{Str, partition_for_key};
+use synod_wire::{ErrorCode, Str, partition_for_key};
 use tokio::sync::oneshot;
 
-use super::admin::create_topic;
 use super::appender::record_of;
 use super::ids::{JOB_ID, id_at, random, uuid};
 use super::session::Session;
+use crate::api::queues::definitions::submit;
 use crate::api::queues::leader::unavailable;
-use crate::api::queues::target::{SEND, delays, partitions};
+use crate::api::queues::target::{SEND, partitions};
+use crate::api::records::schema_validation;
 use crate::clock::unix_time_ms;
+use crate::random::random_topic_id;
 
 impl Session {
     pub(super) async fn send_jobs(
@@ -27,25 +30,37 @@ impl Session {
         queue: &Queue,
         jobs: Vec<NewJob>,
     ) -> Result<Each<Sent>, JobError> {
-        let (topic, broker) = (self.open(queue, SEND).await?, &self.shared.broker);
+        let topic = self.open(queue, SEND).await?;
+        let broker = &self.shared.broker;
         self.wait_for_quota(QuotaKey::ProducerByteRate).await?;
-        let delays = match jobs.iter().any(|job| job.delay_ms > 0) {
-            true => Box::pin(self.delay_topic(&queue.topic)).await?,
-            false => topic.clone(),
+        let delays = if jobs.iter().any(|job| job.delay_ms > 0) {
+            Box::pin(self.delay_topic(&topic.name)).await?
+        } else {
+            topic.clone()
         };
         let config = match broker.directory().partition(topic.id, 0) {
             Some(view) => Arc::clone(&view.config()),
             None => Arc::new(broker.topic_config(&broker.image(), &topic)),
         };
-        let (mut accepted, mut pending) = (Vec::new(), Vec::new());
+        let mut accepted = Vec::new();
+        let mut pending = Vec::new();
         for mut job in jobs {
-            pending.push(prepare(&mut job, &config).map(|id| {
-                self.context.charge(QuotaKey::ProducerByteRate, record_of(&job, 0).max_size());
-                let key = self.partition(if job.delay_ms > 0 { &delays } else { &topic }, &job);
-                let (done, offset) = oneshot::channel();
-                accepted.push((key, job, done));
-                (id, key, offset)
-            }));
+            let id = match self
+                .check_schemas(&topic, &config, &job)
+                .await
+                .and_then(|()| prepare(&mut job, &config))
+            {
+                Ok(id) => id,
+                Err(error) => {
+                    pending.push(Err(error));
+                    continue;
+                }
+            };
+            self.context.charge(QuotaKey::ProducerByteRate, record_of(&job, 0).max_size());
+            let key = self.partition(if job.delay_ms > 0 { &delays } else { &topic }, &job);
+            let (done, offset) = oneshot::channel();
+            accepted.push((key, job, done));
+            pending.push(Ok((id, key, offset)));
         }
         self.shared.appender.append(accepted);
         let mut results = Vec::with_capacity(pending.len());
@@ -58,6 +73,31 @@ impl Session {
             results.push(sent.await);
         }
         Ok(results)
+    }
+
+    /// Each job is checked alone, so that it fails alone.
+    async fn check_schemas(
+        &self,
+        topic: &TopicImage,
+        config: &TopicConfig,
+        job: &NewJob,
+    ) -> Result<(), JobError> {
+        if config.schema_validation.is_none() && config.schedule_target.is_none() {
+            return Ok(());
+        }
+        let mut builder = BatchBuilder::new();
+        let records = builder.append(&record_of(job, 0)).and_then(|_| {
+            let mut bytes = builder.build(Compression::None, ProducerStamp::NONE)?;
+            Batch::split_from(&mut bytes)?.records(usize::MAX)
+        });
+        let records = records.map_err(|error| JobError::Invalid(error.to_string()))?;
+        let metrics = self.shared.broker.metrics().topics().topic(topic);
+        let checked =
+            schema_validation::check(&self.context, (&topic.name, config, &metrics), &records);
+        Box::pin(checked).await.map_err(|refusal| match refusal.records.first() {
+            Some((_, reason)) => JobError::Invalid(format!("schema validation failed: {reason}")),
+            None => unavailable(refusal.message.unwrap_or_default()),
+        })
     }
 
     /// By the key as Kafka's Java producer does, or else one that has a leader.
@@ -74,12 +114,18 @@ impl Session {
 
     /// The topic for a queue's delayed jobs. It is created at its first use.
     async fn delay_topic(&self, topic: &str) -> Result<Arc<TopicImage>, JobError> {
-        let (broker, name) = (&self.shared.broker, delay_topic(topic));
+        let broker = &self.shared.broker;
+        let name = delay_topic(topic);
         if broker.image().topic(&name).is_none() {
-            create_topic(&self.unchecked(), &name, &[(TARGET, topic.into())]).await?;
+            let id = random_topic_id().map_err(unavailable)?;
+            match submit(broker, QueueRequest::AddDelays { topic: topic.into(), id }).await {
+                Err(JobError::Rejected(ErrorCode::TOPIC_ALREADY_EXISTS, _)) => {}
+                result => result?,
+            }
+            self.context.carried_out().await;
         }
         let image = broker.image();
-        delays(&image, topic).ok_or_else(|| match image.topic(&name) {
+        image.delay_topic(topic).cloned().ok_or_else(|| match image.topic(&name) {
             Some(_) => {
                 JobError::Invalid(format!("delays need {TARGET}={topic} on the topic {name}"))
             }
@@ -91,16 +137,23 @@ impl Session {
 /// Adds the headers, and makes the checks that a batch of many clients' jobs is spared. Returns the
 /// job's id if that does not follow from its position.
 fn prepare(job: &mut NewJob, config: &TopicConfig) -> Result<Option<String>, JobError> {
-    let id = if job.delay_ms > 0 { Some(uuid(random()?)) } else { None };
-    let delay = id.is_some().then(|| format!("{}ms", job.delay_ms));
-    for (name, value) in [(DEDUPLICATION_ID, &job.deduplication_id), (JOB_ID, &id), (DELAY, &delay)]
-    {
-        job.headers.extend(value.clone().map(|it| (Str::from_static(name), Some(it.into()))));
+    let mut add_header =
+        |name, value: String| job.headers.push((Str::from_static(name), Some(value.into())));
+    if let Some(id) = job.deduplication_id.clone() {
+        add_header(DEDUPLICATION_ID, id);
+    }
+    let mut id = None;
+    if job.delay_ms > 0 {
+        let own = uuid(random()?);
+        add_header(JOB_ID, own.clone());
+        add_header(DELAY, format!("{}ms", job.delay_ms));
+        id = Some(own);
     }
     let mut schedule = ScheduleHeaders::default();
     job.headers.iter().for_each(|(name, value)| schedule.add(name, value.as_deref()));
     schedule.check(unix_time_ms()).map_err(JobError::Invalid)?;
-    let (size, limit) = (HEADER_SIZE + record_of(job, 0).max_size(), config.max_batch_size);
+    let size = HEADER_SIZE + record_of(job, 0).max_size();
+    let limit = config.max_batch_size;
     if size > limit as usize {
         let message = format!("the job takes {size} bytes, more than max.message.bytes = {limit}");
         return Err(JobError::Invalid(message));

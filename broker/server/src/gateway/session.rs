@@ -4,7 +4,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_node::metadata::{MetadataImage, TopicImage};
+use synod_node::controller::queues::QueueRequest;
+use synod_node::kafka_config::group_config_table::OFFSET_RESET;
+use synod_node::metadata::TopicImage;
+use synod_node::metadata::queue::QueueImage;
 use synod_node::security::QuotaKey;
 use synod_wire::jobs::{
     Each, Job, JobError, JobFuture, Jobs, NewJob, Outcome, Queue, ReceiveOptions, Sent,
@@ -16,10 +19,12 @@ use tokio_util::task::TaskTracker;
 
 use super::appender::Appender;
 use super::watch::Watches;
+use crate::api::queues::definitions::submit;
 use crate::api::queues::leader::unavailable;
-use crate::api::queues::target;
+use crate::api::queues::{progress, target};
 use crate::broker::Broker;
 use crate::context::{Context, Rights};
+use crate::recent_workers::Worker;
 use crate::security::{ANONYMOUS, Listener};
 
 /// How long a request waits for this broker to learn of a queue that another has just created.
@@ -41,9 +46,14 @@ pub(super) struct Shared {
 
 impl Shared {
     pub(super) fn new(broker: Arc<Broker>, listener: Arc<Listener>) -> Shared {
-        let (watches, stop, operations) = Default::default();
-        let appender = Arc::new(Appender::new(broker.clone()));
-        Shared { broker, listener, appender, watches, stop, operations }
+        Shared {
+            appender: Arc::new(Appender::new(broker.clone())),
+            broker,
+            listener,
+            watches: Watches::default(),
+            stop: CancellationToken::new(),
+            operations: TaskTracker::new(),
+        }
     }
 }
 
@@ -54,41 +64,101 @@ pub struct Session {
     pub(super) context: Context,
     /// For quotas and the audit log.
     pub(super) header: RequestHeader,
+    interface: Interface,
 }
 
-/// Whether `queue create` or CreateQueue has set this group up.
-pub(super) fn is_queue(image: &MetadataImage, group: &str) -> bool {
-    image.group_configs(group).contains_key("share.auto.offset.reset")
+/// How a session's requests have arrived.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Interface {
+    /// In the list of a queue's workers.
+    protocol: &'static str,
+    client_id: &'static str,
+}
+
+impl Interface {
+    pub(super) const HTTP: Interface = Interface { protocol: "http", client_id: "synod-console" };
+    pub(super) const SQS: Interface = Interface { protocol: "sqs", client_id: "sqs" };
+    pub(super) const MOVE_TASK: Interface = Interface { protocol: "move task", client_id: "sqs" };
 }
 
 impl Session {
     pub(super) fn new(
         shared: &Arc<Shared>,
-        client_id: &'static str,
+        interface: Interface,
         user: Option<&str>,
         peer: IpAddr,
     ) -> Session {
-        let (broker, listener) = (shared.broker.clone(), Some(shared.listener.clone()));
+        let broker = shared.broker.clone();
+        let listener = Some(shared.listener.clone());
         let context =
             Context::new(broker, listener, shared.broker.kafka_address(), (peer, 0).into());
         context.note_user(user.unwrap_or(ANONYMOUS));
-        let (api_key, client_id) = (ApiKey::OPERATE_CLUSTER.0, Some(Str::from_static(client_id)));
+        let api_key = ApiKey::OPERATE_CLUSTER.0;
+        let client_id = Some(Str::from_static(interface.client_id));
         let header = RequestHeader { api_key, api_version: 0, correlation_id: 0, client_id };
-        Session { shared: shared.clone(), context: context.of_request(&header, &[]), header }
+        Session {
+            shared: shared.clone(),
+            context: context.of_request(&header, &[]),
+            header,
+            interface,
+        }
     }
 
-    /// The queue's topic, if the user has these permissions.
+    /// The queue's topic, if the user has these permissions. The queue is ready for workers.
     pub(super) async fn open(
         &self,
         queue: &Queue,
         rights: Rights,
     ) -> Result<Arc<TopicImage>, JobError> {
+        let (found, topic) = self.find(queue, rights).await?;
+        if self.context.image().is_implied_dead_letter_queue(&found.name) {
+            Box::pin(self.adopt(&found)).await?;
+        }
+        Ok(topic)
+    }
+
+    /// Gives a queue a record, unless it has one.
+    pub(super) async fn adopt(&self, queue: &QueueImage) -> Result<(), JobError> {
+        let QueueImage { name, topics, settings, .. } = queue;
+        // A leader that does not know the queue yet would start it at the end.
+        let reset = settings.get(OFFSET_RESET).map(String::as_str);
+        progress::start(&self.shared.broker, name, topics, reset).await?;
+        submit(
+            &self.shared.broker,
+            QueueRequest::Adopt { name: name.clone(), topics: topics.clone() },
+        )
+        .await
+    }
+
+    pub(super) fn note_worker(&self, queue: &Arc<str>) {
+        self.shared.broker.recent_workers().note(Worker {
+            queue: queue.clone(),
+            protocol: self.interface.protocol,
+            user: self.context.user().into(),
+            host: self.context.peer().ip(),
+        });
+    }
+
+    /// The queue and its topic, if the user has these permissions.
+    pub(super) async fn find(
+        &self,
+        queue: &Queue,
+        rights: Rights,
+    ) -> Result<(Arc<QueueImage>, Arc<TopicImage>), JobError> {
         let find = || {
-            let topic = target::open(&self.context, queue, rights)?;
-            let exists = is_queue(&self.context.image(), &queue.group);
-            exists.then_some(topic).ok_or_else(|| JobError::NoQueue(queue.group.clone()))
+            let found = self.context.image().find_queue(&queue.group);
+            let own = found.as_ref().and_then(|found| default_topic(found, queue));
+            let topic = target::open(&self.context, own.as_ref().unwrap_or(queue), rights);
+            match (found, topic) {
+                (Some(found), Err(JobError::NoQueue(_))) if found.topics.len() > 1 => Err(
+                    JobError::Invalid("the queue has several topics; name one that exists".into()),
+                ),
+                (Some(found), topic) => Ok((found, topic?)),
+                (None, topic) => topic.and(Err(JobError::NoQueue(queue.group.clone()))),
+            }
         };
-        let (mut images, deadline) = (None, Instant::now() + METADATA_WAIT);
+        let mut images = None;
+        let deadline = Instant::now() + METADATA_WAIT;
         loop {
             let found = find();
             let Err(JobError::NoQueue(_)) = found else { return found };
@@ -127,6 +197,13 @@ impl Session {
     }
 }
 
+/// A request that names no topic means the one with the queue's name, or else its only one.
+fn default_topic(found: &QueueImage, wanted: &Queue) -> Option<Queue> {
+    let only = found.topics.first().filter(|_| found.topics.len() == 1)?;
+    let is_other = wanted.topic == wanted.group && *only != wanted.topic;
+    is_other.then(|| Queue { group: wanted.group.clone(), topic: only.clone() })
+}
+
 impl Jobs for Session {
     fn send<'a>(&'a self, queue: &'a Queue, jobs: Vec<NewJob>) -> JobFuture<'a, Each<Sent>> {
         self.run(self.send_jobs(queue, jobs))
@@ -142,5 +219,26 @@ impl Jobs for Session {
         outcomes: Vec<(String, Outcome)>,
     ) -> JobFuture<'a, Each<()>> {
         self.run(self.settle_jobs(queue, outcomes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn request_without_a_topic_gets_the_only_topic_of_its_queue() {
+        for (topics, named, expected) in [
+            (&["orders"][..], "q", Some("orders")),
+            (&["orders"], "other", None),
+            (&["q"], "q", None),
+            (&["a", "b"], "q", None),
+        ] {
+            let topics = topics.iter().map(ToString::to_string).collect();
+            let queue = QueueImage { name: "q".into(), topics, ..QueueImage::default() };
+            let wanted = Queue { group: "q".into(), topic: named.into() };
+            let found = default_topic(&queue, &wanted).map(|found| found.topic);
+            assert_eq!(found.as_deref(), expected, "{queue:?}: {named}");
+        }
     }
 }

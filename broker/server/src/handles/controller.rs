@@ -175,7 +175,7 @@ impl ControllerHandle {
         }
     }
 
-    async fn ask(&self, ask: Ask) -> Result<Answer, AdminError> {
+    pub(crate) async fn ask(&self, ask: Ask) -> Result<Answer, AdminError> {
         let (reply, answer) = answer();
         let request = ControllerRequest { ask, reply };
         let stopped = |_| AdminError::from(NotDone::NotLeading);

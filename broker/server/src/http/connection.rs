@@ -1,7 +1,7 @@
 //! Accepts HTTP connections and limits the resources of each.
 
 use std::convert::Infallible;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -12,16 +12,16 @@ use futures_util::future::{Either, FutureExt};
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use rustix::process::{Resource, getrlimit};
 use tokio::net::TcpListener;
-use tokio::sync::{Notify, watch};
-use tokio::task::JoinSet;
+use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use super::console::ConsoleSlot;
 use super::routes::Router;
-use crate::net::{Stream, UnauthenticatedConnections, plain};
+use crate::http_port::{HttpPort, http1};
+use crate::net::{Stream, UnauthenticatedConnections};
 use crate::security::HttpSecurity;
 
 /// Connections at once, because each may hold the text of a scrape. One more takes the place of an
@@ -40,9 +40,6 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the handshake of TLS may take.
 const TLS_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Bytes of a request's head.
-const HEAD_SIZE: usize = 16 << 10;
-
 /// Headers of one request.
 const HEADERS: usize = 64;
 
@@ -50,10 +47,7 @@ const HEADERS: usize = 64;
 const CONNECTION_AGE: Duration = Duration::from_secs(120);
 
 /// How long a connection that was asked to end may still take.
-const END_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Pause after a failed accept, which means the process is out of descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+pub(super) const END_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What responds to requests.
 #[derive(Clone)]
@@ -70,12 +64,12 @@ struct Places {
     workers: UnauthenticatedConnections,
 }
 
-/// Serves until `stopped` becomes true or its sender is gone.
+/// Serves until the port stops.
 pub(super) async fn serve(
     listener: std::net::TcpListener,
     services: Services,
     security: HttpSecurity,
-    mut stopped: watch::Receiver<bool>,
+    port: HttpPort,
 ) {
     let listener = match TcpListener::from_std(listener) {
         Ok(listener) => listener,
@@ -95,55 +89,39 @@ pub(super) async fn serve(
         console: UnauthenticatedConnections::new(CONSOLE_CONNECTIONS, Duration::MAX),
         workers: UnauthenticatedConnections::new(worker_limit, Duration::MAX),
     });
-    let mut connections = JoinSet::new();
-    loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            _ = stopped.wait_for(|stopped| *stopped) => break,
-        };
-        while connections.try_join_next().is_some() {}
-        match accepted {
-            Ok((stream, peer)) => {
-                // An event of a tail must not wait for the acknowledgement of the one before.
-                let _ = stream.set_nodelay(true);
-                let (services, stopped, places) =
-                    (services.clone(), stopped.clone(), places.clone());
-                let stream = timeout(TLS_TIMEOUT, Stream::accept(stream, security.tls()));
-                connections.spawn(async move {
-                    let (peer, usage) = (plain(peer).ip(), Usage::default());
-                    let mut served = pin!(async {
-                        if let Ok(Ok(stream)) = stream.await {
-                            serve_connection(stream, peer, services, &usage, stopped).await;
-                        }
-                    });
-                    tokio::select! {
-                        _ = places.first.meet(peer, served.as_mut()) => return,
-                        () = usage.began.notified() => {}
-                    }
-                    loop {
-                        let is_worker = usage.is_worker.load(Relaxed);
-                        let places = if is_worker { &places.workers } else { &places.console };
-                        tokio::select! {
-                            _ = places.meet(peer, served.as_mut()) => return,
-                            () = usage.began.notified() => {}
-                        }
-                    }
-                });
-                // It takes its place before the next one takes a descriptor.
-                tokio::task::yield_now().await;
+    let spawn = |socket, peer: SocketAddr, open| {
+        let handshake = timeout(TLS_TIMEOUT, Stream::accept(socket, security.tls()));
+        let services = services.clone();
+        let places = places.clone();
+        let port = port.clone();
+        tokio::spawn(async move {
+            let usage = Usage::default();
+            let served = async {
+                if let Ok(Ok(stream)) = handshake.await {
+                    serve_connection(stream, peer.ip(), services, &usage, &port).await;
+                }
+            };
+            places.hold(peer.ip(), &usage, served).await;
+            drop(open);
+        });
+    };
+    // Probes and scrapes must get through while clients use all of the broker's connections.
+    port.accept(listener, None, spawn).await;
+}
+
+impl Places {
+    /// Runs a connection until it ends, or loses its place to a newer one.
+    async fn hold(&self, peer: IpAddr, usage: &Usage, served: impl Future<Output = ()>) {
+        let mut served = pin!(served);
+        let mut places = &self.first;
+        loop {
+            tokio::select! {
+                _ = places.meet(peer, served.as_mut()) => return,
+                () = usage.began.notified() => {}
             }
-            Err(error) => {
-                tracing::warn!(
-                    %error,
-                    "cannot accept an HTTP connection; retrying (check the open file limit)"
-                );
-                sleep(ACCEPT_PAUSE).await;
-            }
+            places = if usage.is_worker.load(Relaxed) { &self.workers } else { &self.console };
         }
     }
-    drop(listener);
-    // Each connection sees the stop itself and ends within END_TIMEOUT.
-    while connections.join_next().await.is_some() {}
 }
 
 /// Whether a connection is in use for the console.
@@ -162,27 +140,23 @@ async fn serve_connection(
     peer: IpAddr,
     Services { router, console }: Services,
     usage: &Usage,
-    mut stopped: watch::Receiver<bool>,
+    port: &HttpPort,
 ) {
-    let service = service_fn(|request: Request<Incoming>| {
+    let route = |request: Request<Incoming>| {
         let is_console = ConsoleSlot::serves(request.uri().path());
         usage.is_console.store(is_console, Relaxed);
         if !is_console {
-            return Either::Left(router.respond(request.into_parts().0).map(Ok::<_, Infallible>));
+            return Either::Left(router.respond(request.into_parts().0));
         }
         if console.is_on() {
             usage.is_worker.store(ConsoleSlot::is_of_worker(request.uri().path()), Relaxed);
             usage.began.notify_one();
         }
-        Either::Right(console.respond(request, peer).map(Ok))
-    });
-    let connection = hyper::server::conn::http1::Builder::new()
-        .timer(TokioTimer::new())
-        .header_read_timeout(HEAD_TIMEOUT)
-        .max_buf_size(HEAD_SIZE)
-        .max_headers(HEADERS)
-        .serve_connection(TokioIo::new(stream), service);
-    let mut connection = pin!(connection);
+        Either::Right(console.respond(request, peer))
+    };
+    let service = service_fn(|request| port.measure(route(request)).map(Ok::<_, Infallible>));
+    let connection =
+        http1(HEAD_TIMEOUT).max_headers(HEADERS).serve_connection(TokioIo::new(stream), service);
     let aged = async {
         sleep(CONNECTION_AGE).await;
         // A tail or an export takes as long as its client wants.
@@ -190,50 +164,33 @@ async fn serve_connection(
             sleep(CONNECTION_AGE).await;
         }
     };
-    tokio::select! {
-        ended = connection.as_mut() => return log_end(ended),
-        () = aged => {}
-        _ = stopped.wait_for(|stopped| *stopped) => {}
-    }
-    connection.as_mut().graceful_shutdown();
-    if let Ok(ended) = timeout(END_TIMEOUT, connection).await {
-        log_end(ended);
-    }
-}
-
-fn log_end(ended: hyper::Result<()>) {
-    if let Err(error) = ended {
-        tracing::debug!(%error, "an HTTP connection ended with an error");
-    }
+    port.drive(connection, |it| it.graceful_shutdown(), aged).await;
 }
 
 #[cfg(test)]
 mod tests {
-    use std::net::SocketAddr;
-
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpStream;
+    use tokio_util::sync::{CancellationToken, DropGuard};
 
     use super::*;
     use crate::http::Health;
     use crate::metrics::Metrics;
+    use crate::metrics::http_ports::PortKind;
 
     /// A server on the test's own runtime, so that its clock can be paused: time then passes in
     /// leaps to the next timer whenever nothing else is left to do.
-    fn start() -> (SocketAddr, watch::Sender<bool>) {
+    fn start() -> (SocketAddr, DropGuard) {
         let listener = std::net::TcpListener::bind(("127.0.0.1", 0)).expect("a free port");
         listener.set_nonblocking(true).expect("set");
         let address = listener.local_addr().expect("bound");
-        let (stop, stopped) = watch::channel(false);
-        let router = Router::new(Arc::new(Metrics::new()), Health::new(), HttpSecurity::default());
+        let stop = CancellationToken::new();
+        let metrics = Arc::new(Metrics::new());
+        let port = HttpPort::new(PortKind::Http, metrics.clone(), stop.clone(), END_TIMEOUT);
+        let router = Router::new(metrics, Health::new(), HttpSecurity::default());
         let console = Arc::new(ConsoleSlot::new(Health::new()));
-        tokio::spawn(serve(
-            listener,
-            Services { router, console },
-            HttpSecurity::default(),
-            stopped,
-        ));
-        (address, stop)
+        tokio::spawn(serve(listener, Services { router, console }, HttpSecurity::default(), port));
+        (address, stop.drop_guard())
     }
 
     #[tokio::test(start_paused = true)]

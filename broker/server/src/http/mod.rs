@@ -23,9 +23,11 @@ pub use health::{Health, Probe, Readiness};
 pub use liveness::Progress;
 use synod_node::config::HostPort;
 use tokio::runtime::Runtime;
-use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
+use crate::http_port::HttpPort;
 use crate::metrics::Metrics;
+use crate::metrics::http_ports::PortKind;
 use crate::security::HttpSecurity;
 
 /// The running HTTP server. Dropping it stops it.
@@ -34,7 +36,7 @@ pub struct HttpServer {
     local_addr: SocketAddr,
     has_tls: bool,
     console: Arc<ConsoleSlot>,
-    stop: watch::Sender<bool>,
+    stop: CancellationToken,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -63,7 +65,9 @@ impl HttpServer {
         let listener = TcpListener::bind((address.host(), address.port()))?;
         listener.set_nonblocking(true)?;
         let local_addr = listener.local_addr()?;
-        let (stop, stopped) = watch::channel(false);
+        let stop = CancellationToken::new();
+        let port =
+            HttpPort::new(PortKind::Http, metrics.clone(), stop.clone(), connection::END_TIMEOUT);
         let (console, has_tls) =
             (Arc::new(ConsoleSlot::new(health.clone())), security.tls().is_some());
         let router = routes::Router::new(metrics, health.clone(), security.clone());
@@ -75,7 +79,7 @@ impl HttpServer {
                 runtime.spawn(liveness::watch(health.clone()));
                 #[cfg(target_os = "linux")]
                 runtime.spawn(systemd::report(health));
-                runtime.block_on(connection::serve(listener, services, security, stopped));
+                runtime.block_on(connection::serve(listener, services, security, port));
             }
         })?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -106,7 +110,7 @@ impl HttpServer {
     }
 
     fn join(&mut self) {
-        let _ = self.stop.send(true);
+        self.stop.cancel();
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
         {

@@ -17,8 +17,7 @@ use super::connection::Client;
 use crate::clock::unix_time_ms;
 use crate::context::{Context, Rights};
 use crate::limits::LOGIN_FAILURE_DELAY;
-use crate::security::audit::{AUDIT, field};
-use crate::security::{Failure, check_password, tokens};
+use crate::security::{Failure, audit, check_password, tokens};
 
 /// Every request needs it: writes tell of what was there, too.
 pub(super) const READ: Rights = &[(Read, Topic)];
@@ -91,20 +90,5 @@ pub(super) fn note_login(
     mechanism: &str,
     outcome: Result<String, Failure>,
 ) -> Option<String> {
-    let (metrics, host) = (&port.broker.metrics().security, peer.ip());
-    let listener = &port.listener.config.name;
-    match &outcome {
-        Ok(user) => {
-            metrics.logins.add(1);
-            let principal = format!("User:{user}");
-            let principal = field(&principal);
-            tracing::debug!(target: AUDIT, principal, %host, listener, mechanism, "authenticated");
-        }
-        Err(Failure { user, reason }) => {
-            metrics.failed_logins.add(1);
-            let (user, reason) = (field(user), field(reason));
-            tracing::info!(target: AUDIT, user, %host, listener, mechanism, reason, "authentication failed");
-        }
-    }
-    outcome.ok()
+    audit::note_login(port.broker.metrics(), &port.listener, peer.ip(), mechanism, outcome)
 }

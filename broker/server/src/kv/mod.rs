@@ -30,9 +30,11 @@ use self::memory::Memory;
 use self::watching::Feed;
 use crate::api::topics::internal_topics::create;
 use crate::broker::Broker;
-use crate::clients::ConnectionSlots;
+use crate::connection_slots::ConnectionSlots;
 use crate::context::Context;
+use crate::http_port::HttpPort;
 use crate::kv_leader;
+use crate::metrics::http_ports::PortKind;
 use crate::metrics::kv::PortMetrics;
 use crate::security::Listener;
 
@@ -48,6 +50,7 @@ pub(crate) struct Port {
     memory: Memory,
     /// When a failed request was last logged.
     failure_logged: Mutex<Option<Instant>>,
+    http: HttpPort,
     stop: CancellationToken,
 }
 
@@ -58,13 +61,15 @@ impl Port {
         stop: CancellationToken,
     ) -> Port {
         let (feed, memory, failure_logged) = Default::default();
-        Port { broker, listener, feed, memory, failure_logged, stop }
+        let metrics = broker.metrics().clone();
+        let http = HttpPort::new(PortKind::Kv, metrics, stop.clone(), connection::END_TIMEOUT);
+        Port { broker, listener, feed, memory, failure_logged, http, stop }
     }
 
     /// Serves until it is stopped.
     pub(crate) async fn serve(self, socket: TcpListener, slots: ConnectionSlots) {
         let port = Arc::new(self);
-        port.metrics().connections.set(0);
+        port.metrics().watches.set(0);
         spawn(create_log(port.broker.clone()));
         spawn(watching::feed(port.clone()));
         connection::accept(port, socket, slots).await;

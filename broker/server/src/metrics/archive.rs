@@ -32,7 +32,7 @@ pub(super) fn archive(out: &mut Encoder, (stats, status): &(Stats, ArchiveStatus
         help,
         status.tiered.iter().map(|it| it.1).sum::<u64>() as f64,
     );
-    let help = "Unix time of the cut of the cluster's newest backup; 0 if it has none.";
+    let help = "Unix time of the cut of the cluster's newest complete backup; 0 if it has none.";
     let time_ms = status.last_backup.as_ref().map_or(0, |it| it.time_ms);
     write("synod_backup_last_timestamp_seconds", Gauge, help, time_ms as f64 / 1000.0);
     let help = "The setting backup.interval; 0 without a schedule.";
@@ -45,4 +45,13 @@ pub(super) fn archive(out: &mut Encoder, (stats, status): &(Stats, ArchiveStatus
     let help = "1 if the latest backup or restore that has ended failed.";
     let ended = status.jobs.iter().map(|it| it.state).find(|it| *it != JobState::Running);
     write("synod_backup_failed", Gauge, help, u8::from(ended == Some(JobState::Failed)).into());
+    let help = "1 while the running backup or restore is stuck, and retries.";
+    let running = status.jobs.iter().find(|it| it.state == JobState::Running);
+    let is_retrying = running.is_some_and(|it| it.problem.is_some());
+    write("synod_backup_retrying", Gauge, help, u8::from(is_retrying).into());
+    let help = "Corrupt backups, topics with unreadable tiered records, and a blocked cleanup.";
+    write("synod_object_store_problems", Gauge, help, status.problems.len() as f64);
+    let help = "1 while retention is paused after a restore.";
+    let is_paused = status.paused_retention.is_some();
+    write("synod_retention_paused", Gauge, help, u8::from(is_paused).into());
 }

@@ -11,9 +11,9 @@ use super::archive::archive;
 use super::budgets::budgets;
 use super::encode::{CONTENT_TYPE, Encoder, Kind, label};
 use super::groups::groups;
+use super::http_ports::PortKind;
 use super::mirrors::mirrors;
 use super::names::{api_name, error_name};
-use super::process::Process;
 use super::schedules::schedules;
 use super::selection::{Omitted, select};
 use super::source::{LogSnapshot, PartitionSnapshot, Snapshot};
@@ -34,7 +34,11 @@ impl Metrics {
         self.requests(&mut out);
         self.connections(&mut out);
         self.security.write(&mut out);
-        self.kv.write(&mut out);
+        self.http_ports.write(&mut out);
+        self.kv.write(&mut out, self.http_ports.connection_count(PortKind::Kv));
+        if let Some(sqs) = self.sqs.get() {
+            sqs.write(&mut out, self.http_ports.connection_count(PortKind::Sqs));
+        }
         self.links(&mut out);
         self.write_topics(&mut out, &omitted);
         self.disk(&mut out);
@@ -44,7 +48,7 @@ impl Metrics {
             "Time for which one task blocked a shard's thread, if at least a millisecond.",
         );
         out.histogram("", &self.long_turns);
-        process(&mut out, &Process::read());
+        process(&mut out);
         device::clock(&mut out);
         device::logging(&mut out);
         if let Some(snapshot) = snapshot {
@@ -184,6 +188,13 @@ impl Metrics {
                 out.sample(labels, pick(topic));
             }
         }
+        let help = "Records that failed schema validation. A topic without any is omitted.";
+        out.family("synod_topic_schema_violations_total", Kind::Counter, help);
+        for (labels, topic) in
+            topics.iter().filter(|(_, topic)| topic.schema_violations.value() > 0)
+        {
+            out.sample(labels, topic.schema_violations.value());
+        }
     }
 
     fn disk(&self, out: &mut Encoder) {
@@ -216,7 +227,9 @@ impl Metrics {
     }
 }
 
-fn process(out: &mut Encoder, process: &Process) {
+/// A value that the system does not report is omitted.
+fn process(out: &mut Encoder) {
+    let usage = synod_system::usage_of(std::process::id());
     let mut gauge = |name, help, value: Option<f64>| {
         if let Some(value) = value {
             out.single(name, Kind::Gauge, help, value);
@@ -226,18 +239,30 @@ fn process(out: &mut Encoder, process: &Process) {
     gauge(
         "process_resident_memory_bytes",
         "Resident memory, mapped segments included.",
-        float(process.resident_size),
+        float(usage.map(|usage| usage.resident_size)),
     );
-    gauge("process_virtual_memory_bytes", "Virtual memory.", float(process.virtual_size));
-    gauge("process_threads", "Number of threads.", float(process.threads));
-    gauge("process_open_fds", "Open file descriptors.", float(process.open_fds));
-    gauge("process_max_fds", "Limit of open file descriptors.", float(process.max_fds));
+    gauge(
+        "process_virtual_memory_bytes",
+        "Virtual memory.",
+        float(usage.map(|usage| usage.virtual_size)),
+    );
+    gauge(
+        "process_threads",
+        "Number of threads.",
+        float(usage.and_then(|usage| usage.thread_count)),
+    );
+    gauge("process_open_fds", "Open file descriptors.", float(synod_system::descriptor_count()));
+    gauge(
+        "process_max_fds",
+        "Limit of open file descriptors.",
+        float(Some(synod_log::descriptors::limit())),
+    );
     gauge(
         "process_start_time_seconds",
         "Start time of the process in seconds since the Unix epoch.",
-        process.start_time_seconds,
+        usage.and_then(|usage| usage.start_time_seconds),
     );
-    if let Some(seconds) = process.cpu_seconds {
+    if let Some(seconds) = usage.map(|usage| usage.cpu_seconds) {
         out.single(
             "process_cpu_seconds_total",
             Kind::Counter,
@@ -273,6 +298,13 @@ fn health(out: &mut Encoder, snapshot: &Snapshot) {
     out.single("synod_disk_stalled", Kind::Gauge, help, u8::from(snapshot.disk_stalled));
     let help = "1 while this broker is out of disk space or file descriptors.";
     out.single("synod_disk_full", Kind::Gauge, help, u8::from(snapshot.disk_full));
+    let help = "1 while the cluster has tiered topics and this broker has no object_store.url.";
+    out.single(
+        "synod_object_store_missing",
+        Kind::Gauge,
+        help,
+        u8::from(snapshot.lacks_object_store),
+    );
     out.family(
         "synod_impaired_replicas",
         Kind::Gauge,
@@ -291,7 +323,7 @@ fn partitions(out: &mut Encoder, partitions: &[PartitionSnapshot]) {
     // Labels are written once per partition, not once per sample.
     let partitions: Vec<_> = partitions.iter().map(|p| (partition_labels(p), p)).collect();
     type Pick = fn(&LogSnapshot) -> u64;
-    let families: [(&str, &str, Pick); 7] = [
+    let families: [(&str, &str, Pick); 8] = [
         (
             "synod_partition_log_start_offset",
             "Log start offset: the first offset that can be read.",
@@ -317,7 +349,12 @@ fn partitions(out: &mut Encoder, partitions: &[PartitionSnapshot]) {
             "Producers with an open transaction on this partition.",
             |log| log.open_transactions,
         ),
-        ("synod_partition_size_bytes", "Bytes of record batches in the log.", |log| log.size),
+        ("synod_partition_size_bytes", "Bytes of record batches on the disk.", |log| log.size),
+        (
+            "synod_partition_total_size_bytes",
+            "Bytes of record batches on the disk or in tiered storage, each counted once.",
+            |log| log.total_size,
+        ),
         (
             "synod_partition_damaged_ranges",
             "Corrupt offset ranges that this broker cannot read.",

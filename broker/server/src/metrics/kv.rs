@@ -21,7 +21,6 @@ pub(crate) struct PortMetrics {
     /// By method.
     pub(crate) latencies: [Histogram; Rpc::ALL.len()],
     pub(crate) errors: [Counter; Rpc::ALL.len()],
-    pub(crate) connections: Gauge,
     pub(crate) watches: Gauge,
 }
 
@@ -30,9 +29,9 @@ impl KvMetrics {
         self.port.get_or_init(Box::default)
     }
 
-    pub(super) fn write(&self, out: &mut Encoder) {
+    pub(super) fn write(&self, out: &mut Encoder, connection_count: i64) {
         if let Some(port) = self.port.get() {
-            write_port(port, out);
+            write_port(port, connection_count, out);
         }
         if let Some(usage) = &*self.usage.load() {
             write_usage(usage, out);
@@ -40,7 +39,7 @@ impl KvMetrics {
     }
 }
 
-fn write_port(port: &PortMetrics, out: &mut Encoder) {
+fn write_port(port: &PortMetrics, connection_count: i64, out: &mut Encoder) {
     let methods = Rpc::ALL.iter().map(|it| (*it as usize, label("method", it.name())));
     let used: Vec<_> = methods.filter(|(index, _)| port.latencies[*index].count() > 0).collect();
     let help = "Time until an etcd API request got its response, or its stream began.";
@@ -48,11 +47,15 @@ fn write_port(port: &PortMetrics, out: &mut Encoder) {
     used.iter().for_each(|(index, labels)| out.histogram(labels, &port.latencies[*index]));
     out.family("synod_kv_errors_total", Kind::Counter, "Failed etcd API requests.");
     used.iter().for_each(|(index, labels)| out.sample(labels, port.errors[*index].value()));
-    for (name, help, gauge) in [
-        ("synod_kv_connections", "Open etcd client connections.", &port.connections),
-        ("synod_kv_watches", "Watches on this broker, including lock waiters.", &port.watches),
+    for (name, help, value) in [
+        ("synod_kv_connections", "Open etcd client connections.", connection_count),
+        (
+            "synod_kv_watches",
+            "Watches on this broker, including lock waiters.",
+            port.watches.value(),
+        ),
     ] {
-        out.single(name, Kind::Gauge, help, gauge.value());
+        out.single(name, Kind::Gauge, help, value);
     }
 }
 

@@ -10,16 +10,17 @@ mod device;
 mod encode;
 mod exposition;
 mod groups;
+pub(crate) mod http_ports;
 pub(crate) mod kv;
 mod mirrors;
 mod names;
 mod peer_links;
-mod process;
 mod queues;
 mod schedules;
 mod security;
 mod selection;
 mod source;
+pub(crate) mod sqs;
 mod values;
 
 use std::sync::{Arc, OnceLock};
@@ -50,6 +51,9 @@ pub struct Metrics {
     links: Links,
     pub(crate) security: security::SecurityMetrics,
     pub(crate) kv: kv::KvMetrics,
+    pub(crate) http_ports: http_ports::HttpPorts,
+    /// Set when the SQS port opens.
+    pub(crate) sqs: OnceLock<sqs::SqsMetrics>,
     /// Frames of other brokers, or of somebody who wants to look like one, that made no sense.
     pub peer_frames_refused: Counter,
     /// Client connections.
@@ -108,6 +112,8 @@ impl Metrics {
             links: Links::default(),
             security: Default::default(),
             kv: Default::default(),
+            http_ports: Default::default(),
+            sqs: OnceLock::new(),
             peer_frames_refused: Counter::default(),
             connections: ConnectionMetrics::default(),
             syncs: Histogram::default(),

@@ -29,6 +29,8 @@ pub struct Snapshot {
     pub disk_stalled: bool,
     /// This broker is out of disk space or file descriptors.
     pub disk_full: bool,
+    /// The cluster has tiered topics, and this broker has no object store.
+    pub lacks_object_store: bool,
     /// How many replicas here do not do their part, by cause.
     pub impaired_replicas: Vec<(&'static str, usize)>,
     /// Bytes of requests in memory.
@@ -100,6 +102,8 @@ pub struct LogSnapshot {
     pub open_transactions: u64,
     /// Bytes of its segments' batches.
     pub size: u64,
+    /// The same with the batches that only the object store has.
+    pub total_size: u64,
     /// Ranges of offsets that cannot be read.
     pub corrupt_count: u64,
 }

@@ -108,6 +108,7 @@ fn snapshot() -> Snapshot {
             last_stable_offset: 15,
             open_transactions: 1,
             size: 4096,
+            total_size: 8192,
             corrupt_count: number.into(),
         }),
     };
@@ -115,6 +116,7 @@ fn snapshot() -> Snapshot {
         majority_lost: false,
         disk_stalled: false,
         disk_full: false,
+        lacks_object_store: false,
         impaired_replicas: vec![("damaged", 2)],
         brokers: vec![
             BrokerSnapshot { id: 1, address: "127.0.0.1:9092".into() },

@@ -9,7 +9,6 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
-use rustix::net::connect_unspec;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -71,8 +70,8 @@ impl SharedSocket {
     /// can.
     pub(crate) fn try_reset(&self) {
         match self.0.try_lock().as_deref() {
-            Ok(State::Attached(tcp)) => _ = connect_unspec(tcp),
-            Ok(State::Detached(tcp)) => _ = connect_unspec(tcp),
+            Ok(State::Attached(tcp)) => _ = synod_system::reset(tcp),
+            Ok(State::Detached(tcp)) => _ = synod_system::reset(tcp),
             Ok(State::Closed) | Err(_) => return,
         }
         self.try_shut_down();

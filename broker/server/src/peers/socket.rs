@@ -15,7 +15,5 @@ pub(super) fn prepare(socket: &TcpStream) -> io::Result<()> {
     sockopt::set_tcp_keepidle(socket, PEER_KEEPALIVE)?;
     sockopt::set_tcp_keepintvl(socket, PEER_KEEPALIVE)?;
     sockopt::set_tcp_keepcnt(socket, PEER_KEEPALIVE_PROBES)?;
-    #[cfg(target_os = "linux")]
-    sockopt::set_tcp_user_timeout(socket, PEER_STALL_TIMEOUT.as_millis() as u32)?;
-    Ok(())
+    synod_system::set_retransmission_timeout(socket, PEER_STALL_TIMEOUT)
 }

@@ -78,7 +78,7 @@ impl Entry {
         let listeners = Listeners::bind(
             &config,
             security.listeners,
-            [security.kv, security.sqs],
+            [security.kv, security.sqs, security.registry],
             &peer.listen,
             &health,
         )

@@ -23,8 +23,22 @@ pub(super) struct Listeners {
     /// For etcd's clients.
     pub(super) kv: Option<Bound>,
     pub(super) sqs: Option<Bound>,
+    pub(super) registry: Option<Bound>,
     pub(super) peer: TcpListener,
     pub(super) peer_address: SocketAddr,
+}
+
+#[derive(Debug)]
+pub(super) struct ServicePorts {
+    pub(super) kv: Option<Bound>,
+    pub(super) sqs: Option<Bound>,
+    pub(super) registry: Option<Bound>,
+}
+
+impl ServicePorts {
+    pub(super) fn all(&self) -> impl Iterator<Item = &Bound> {
+        [&self.kv, &self.sqs, &self.registry].into_iter().flatten()
+    }
 }
 
 /// The socket of one listener for clients.
@@ -46,7 +60,7 @@ impl Listeners {
     pub(super) async fn bind(
         config: &Config,
         listeners: Vec<Arc<security::Listener>>,
-        [kv, sqs]: [Option<Arc<security::Listener>>; 2],
+        [kv, sqs, registry]: [Option<Arc<security::Listener>>; 3],
         peer_listen: &HostPort,
         health: &Health,
     ) -> Result<Listeners, ServeError> {
@@ -62,8 +76,15 @@ impl Listeners {
         }
         let kv = OptionFuture::from(kv.map(|it| bound(it, "kv_listen"))).await.transpose()?;
         let sqs = OptionFuture::from(sqs.map(|it| bound(it, "sqs_listen"))).await.transpose()?;
+        let registry = OptionFuture::from(registry.map(|port| bound(port, "registry_listen")));
+        let registry = registry.await.transpose()?;
         let (peer, peer_address) = bind(peer_listen, "peer_listen")?;
-        Ok(Listeners { kafka, kv, sqs, peer, peer_address })
+        Ok(Listeners { kafka, kv, sqs, registry, peer, peer_address })
+    }
+
+    /// The ports of the services beside Kafka's protocol.
+    pub(super) fn services(&self) -> ServicePorts {
+        ServicePorts { kv: self.kv.clone(), sqs: self.sqs.clone(), registry: self.registry.clone() }
     }
 }
 

@@ -17,6 +17,8 @@ pub struct MirrorHost {
     pub hub: Arc<Hub>,
     /// Has the metadata, and reaches the controller and the group coordinators.
     pub calls: Calls,
+    /// This cluster's schema registry.
+    pub registry: synod_registry::Client,
     /// The broker's settings.
     pub config: Arc<Config>,
     /// The defaults of topic settings in them.
@@ -27,7 +29,9 @@ pub struct MirrorHost {
 pub(super) fn start(broker: &Broker, install: fn(MirrorHost)) {
     let (hub, mut images) = (broker.mirrors().clone(), broker.image_reader().clone());
     let (config, statics) = (broker.config().clone(), broker.statics().clone());
-    install(MirrorHost { hub: hub.clone(), calls: broker.calls().clone(), config, statics });
+    let calls = broker.calls().clone();
+    let registry = broker.registry().clone();
+    install(MirrorHost { hub: hub.clone(), calls, registry, config, statics });
     spawn(async move {
         while let Some(operator) = hub.operator.get() {
             operator.handle_image();

@@ -21,6 +21,9 @@ impl NewUsers {
         let path = data_dir.join(NEW_USERS);
         let bytes = match fs::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+                return Err(format!("{}: {error}; chown it to the broker's user", path.display()));
+            }
             read => read.map_err(|error| format!("{}: {error}", path.display()))?,
         };
         let users = serde_json::Deserializer::from_slice(&bytes).into_iter();

@@ -65,6 +65,7 @@ impl Observer {
                 end_offset: view.log_end(),
                 high_watermark: view.high_watermark(),
                 size: view.log().size(),
+                total_size: view.reader().size(),
                 last_stable_offset: view.last_stable_offset(),
                 open_transactions: view.log().open_transaction_count() as u64,
                 corrupt_count: view.corrupt_count(),
@@ -120,6 +121,7 @@ impl Source for Observer {
         Snapshot {
             disk_stalled: condition.stall.is_some(),
             disk_full: is_full,
+            lacks_object_store: self.broker.lacks_object_store(&image),
             majority_lost: condition.majority_lost.is_some(),
             impaired_replicas: ReplicaFault::ALL.map(|it| (it.name(), condition.count(it))).into(),
             brokers: live

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::task::Poll;
 
 use synod_log::batch::BatchHeader;
 use synod_log::key::PartitionKey;
-use synod_node::groups::partition_state::States;
-use synod_node::groups::{Cause, CommittedOffset, Overview, TopicPartition};
+use synod_node::groups::{Cause, CommittedOffset, GroupFacts, Overview, TopicPartition};
 use synod_node::metadata::{MetadataImage, TopicId};
 use synod_node::partition::PartitionView;
 use synod_node::queues::Summary;
@@ -66,7 +66,7 @@ impl Look<'_> {
                 state,
                 member_count,
                 offsets,
-                queues: facts.map_or(Vec::new(), |facts| self.queues(&facts.partitions)),
+                queues: facts.map_or(Vec::new(), |facts| self.queues(facts)),
             });
         }
     }
@@ -86,13 +86,13 @@ impl Look<'_> {
     }
 
     /// Sums up a share group's partitions by topic.
-    fn queues(&mut self, states: &States) -> Vec<QueueSnapshot> {
+    fn queues(&mut self, facts: &GroupFacts) -> Vec<QueueSnapshot> {
         let mut by_topic = BTreeMap::new();
-        for (key, stored) in states {
+        for key in facts.partitions.keys() {
             let Some(found) = self.image.topic_by_id(TopicId::of(*key)) else { continue };
             let new = || QueueSnapshot { topic: found.name.clone(), ..QueueSnapshot::default() };
             let queue = by_topic.entry(found.name.clone()).or_insert_with(new);
-            let Some(state) = &stored.state else { continue };
+            let Some(state) = &facts.whole_state(*key) else { continue };
             let found = self.lag(*key, state.start_offset, |log| {
                 let summary = Summary::new(state, log.clone(), clock::now());
                 queue.expired += summary.map_or(0, |it| it.expired_count());
@@ -141,8 +141,13 @@ impl Look<'_> {
 /// If there is no other, the timestamp is [`CAUGHT_UP_MS`]. `None`: unknown.
 pub(super) fn first_time_ms(view: &PartitionView, offset: u64) -> Option<i64> {
     let (log, end) = (view.log(), view.high_watermark());
-    // For a tiered record, the first local one gives a lower bound of the lag.
-    let mut from = offset.max(log.start());
+    let reader = view.reader();
+    let mut from = offset.max(reader.local_start());
+    match reader.poll_remote_time(view.key(), offset) {
+        Poll::Ready(None) => {}
+        Poll::Ready(Some(time_ms)) => return (time_ms >= 0).then_some(time_ms),
+        Poll::Pending => return None,
+    }
     for _ in 0..SKIPPED_BATCHES {
         if from >= end {
             return Some(CAUGHT_UP_MS);

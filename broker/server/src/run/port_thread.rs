@@ -1,4 +1,4 @@
-//! The thread of the KV port or the SQS port, so that no shard waits for their clients.
+//! The thread of a service's own port, so that no shard waits for its clients.
 
 use std::io;
 

@@ -54,9 +54,16 @@ static SIGNER: LazyLock<(Ed25519KeyPair, Keys)> = LazyLock::new(|| {
 pub fn jwt(input: &[u8]) -> bool {
     let Ok(text) = str::from_utf8(input) else { return false };
     let (issuer, audience) = (Some("idp".into()), Some("synod".into()));
-    let config = OAuthConfig { issuer, audience, ..OAuthConfig::default() };
-    let user =
-        |token: &str, keys| Some(Token::parse(token).ok()?.verify(keys, &config, NOW_MS).ok()?.0.0);
+    let config = OAuthConfig {
+        issuer,
+        audience,
+        groups_claim: Some("groups".into()),
+        ..OAuthConfig::default()
+    };
+    let user = |token: &str, keys| {
+        let (claims, _) = Token::parse(token).ok()?.verify(keys, NOW_MS).ok()?;
+        Some(super::token_user(&claims, &config).ok()?.0)
+    };
     let ((keys, signed), (pair, own_keys)) = (&*SIGNED, &*SIGNER);
 
     let as_token = user(text, keys).inspect(|user| assert_eq!(user, "alice", "forged"));

@@ -6,7 +6,6 @@ use std::time::Duration;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
 use serde_json::Value;
-use synod_node::config::OAuthConfig;
 
 /// By how many seconds the issuer's clock may differ.
 const CLOCK_SKEW: f64 = 30.0;
@@ -72,13 +71,12 @@ impl Token<'_> {
         self.header["kid"].as_str()
     }
 
-    /// Whom the token is for, and for how long still.
+    /// Checks the signature and the times. Returns the claims, and how long they stay valid.
     pub(super) fn verify(
         &self,
         keys: &Keys,
-        config: &OAuthConfig,
         now_ms: i64,
-    ) -> Result<(TokenUser, Duration), &'static str> {
+    ) -> Result<(Value, Duration), &'static str> {
         let ensure = |holds: bool, reason| holds.then_some(()).ok_or(reason);
         let is_signed = keys.named(self.key_id()).any(|key| self.check_signature(key).is_some());
         ensure(is_signed, "the token is not signed by any key in oauth.jwks")?;
@@ -96,12 +94,10 @@ impl Token<'_> {
             begins <= CLOCK_SKEW,
             "the token is not valid yet, according to this machine's clock",
         )?;
-        let is_issuer = config.issuer.as_deref().is_some_and(|it| claims["iss"] == it);
-        ensure(is_issuer, "the token's issuer does not match oauth.issuer")?;
 
         // A token that only the skew lets pass is good for a moment, not for no time at all.
         let left = Duration::from_secs_f64(left.clamp(2.0, u32::MAX.into()));
-        Ok((token_user(&claims, config)?, left))
+        Ok((claims, left))
     }
 
     fn check_signature(&self, key: &Value) -> Option<()> {
@@ -133,65 +129,24 @@ impl Token<'_> {
     }
 }
 
-/// A user's name and `Group:` principals.
-type TokenUser = (String, Vec<String>);
-
-/// Reads the claims of a token, and verifies only its audience.
-pub fn token_user(claims: &Value, config: &OAuthConfig) -> Result<TokenUser, &'static str> {
-    check_audience(&claims["aud"], config)?;
-    let user = claims[&*config.subject_claim].as_str().filter(|user| !user.is_empty());
-    let user = user.ok_or("the token lacks the claim named by oauth.subject_claim")?;
-    // A name with dots is a URL or a path.
-    let find =
-        |name: &str| claims.get(name).unwrap_or(name.split('.').fold(claims, |it, key| &it[key]));
-    let groups = config.groups_claim.as_deref().map_or(&Value::Null, find);
-    let groups = groups.as_array().map_or(std::slice::from_ref(groups), |it| it).iter();
-    Ok((user.into(), groups.filter_map(|it| Some(format!("Group:{}", it.as_str()?))).collect()))
-}
-
-/// A token that names audiences is never for others, even if tokens without any are allowed.
-fn check_audience(claim: &Value, config: &OAuthConfig) -> Result<(), &'static str> {
-    let mut ours = config.audience.iter().flat_map(|all| all.split(',')).map(str::trim);
-    let named = claim.as_array().map_or(std::slice::from_ref(claim), |it| it);
-    match claim {
-        Value::Null if config.allow_missing_audience => Ok(()),
-        Value::Null => Err("the token has no aud claim; see oauth.allow_missing_audience"),
-        _ if ours.any(|ours| named.iter().any(|it| it == ours)) => Ok(()),
-        _ => Err("the token's audience does not match oauth.audience"),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use ring::signature::{Ed25519KeyPair, KeyPair};
     use serde_json::json;
+    use synod_node::config::OAuthConfig;
 
     use super::*;
+    use crate::security::token_user;
 
-    fn verify(token: &str, keys: &Value, now: i64) -> Result<(String, Duration), &'static str> {
+    fn verify(token: &str, keys: &Value, now: i64) -> Result<(String, Duration), String> {
         let (issuer, audience) = (Some("idp".into()), Some("other, synod".into()));
         let config = OAuthConfig { issuer, audience, ..OAuthConfig::default() };
-        Token::parse(token)?
-            .verify(&Keys::parse(&keys.to_string()).unwrap(), &config, now * 1000)
-            .map(|it| (it.0.0, it.1))
+        let keys = Keys::parse(&keys.to_string()).unwrap();
+        let (claims, left) = Token::parse(token)?.verify(&keys, now * 1000)?;
+        Ok((token_user(&claims, &config)?.0, left))
     }
 
     /// OpenSSL has signed these, one with each algorithm.
-    #[test]
-    fn groups_come_only_from_the_configured_claim() {
-        let claims = json!({"sub": "a", "groups": "g", "realm": {"roles": ["r", 1]}, "x.y": ["u"]});
-        let groups =
-            [None, Some("groups"), Some("realm.roles"), Some("x.y"), Some("realm")].map(|name| {
-                let config = OAuthConfig {
-                    groups_claim: name.map(Into::into),
-                    allow_missing_audience: true,
-                    ..OAuthConfig::default()
-                };
-                token_user(&claims, &config).unwrap().1.concat()
-            });
-        assert_eq!(groups, ["", "Group:g", "Group:r", "Group:u", ""]);
-    }
-
     #[test]
     fn token_is_accepted_only_unmodified_and_within_its_validity_period() {
         let signed: Value = serde_json::from_str(include_str!("tokens.json")).unwrap();
@@ -232,19 +187,5 @@ mod tests {
             assert!(with(name, json!(value)).is_err(), "{name}");
         }
         assert!(with("nbf", json!(31)).is_err());
-    }
-
-    #[test]
-    fn allowing_a_missing_audience_admits_no_token_for_another_one() {
-        for audience in [Some("synod".into()), None] {
-            let is_named = audience.is_some();
-            let config =
-                OAuthConfig { audience, allow_missing_audience: true, ..OAuthConfig::default() };
-            let claims = [Value::Null, json!("synod"), json!("other"), json!([])];
-            assert_eq!(
-                claims.map(|it| check_audience(&it, &config).is_ok()),
-                [true, is_named, false, false]
-            );
-        }
     }
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod audit;
 mod certificate;
+mod claims;
 mod der;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
@@ -23,11 +24,11 @@ use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
 use synod_node::config::{ClientAuth, Config, ListenerConfig, PeerTls, TlsConfig};
 
+pub use self::claims::{has_groups, token_user};
 use self::jwks::Jwks;
-pub use self::jwt::token_user;
 pub(crate) use self::peers::{PeerSecurity, TLS_HANDSHAKE, dialer_in};
 use self::principal_rules::PrincipalRules;
-pub(crate) use self::sasl::{Exchange, Failure, Step, check_password};
+pub(crate) use self::sasl::{Exchange, Failure, Step, bearer, check_password, check_token};
 use self::watched::{Watched, Watcher};
 
 /// The name of a client that has proved none.
@@ -40,6 +41,7 @@ pub(crate) struct Security {
     /// The port for etcd's clients.
     pub(crate) kv: Option<Arc<Listener>>,
     pub(crate) sqs: Option<Arc<Listener>>,
+    pub(crate) registry: Option<Arc<Listener>>,
     pub(crate) peers: PeerSecurity,
     pub(crate) http: HttpSecurity,
     pub(crate) watcher: Watcher,
@@ -61,12 +63,16 @@ impl Security {
         let kv = kv.transpose().map_err(|error| format!("kv_listen: {error}"))?;
         let sqs = config.sqs_listener().map(|it| Listener::load(it, &["http/1.1"], &mut watcher));
         let sqs = sqs.transpose().map_err(|error| format!("sqs_listen: {error}"))?;
+        let registry = config
+            .registry_listener()
+            .map(|port| Listener::load(port, &["http/1.1"], &mut watcher));
+        let registry = registry.transpose().map_err(|error| format!("registry_listen: {error}"))?;
         let peers =
             PeerSecurity::load(config, &mut watcher).map_err(|it| format!("peers: {it}"))?;
         let http = HttpSecurity::load(config, &mut watcher).map_err(|it| format!("HTTP: {it}"))?;
         warn_of_gaps(config);
         config.less_protected_ports().iter().for_each(|port| tracing::warn!("{port}"));
-        Ok(Security { listeners, kv, sqs, peers, http, watcher })
+        Ok(Security { listeners, kv, sqs, registry, peers, http, watcher })
     }
 }
 

@@ -8,10 +8,11 @@ use rustls::client::verify_server_name;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{Acceptor, ParsedCertificate};
+use rustls::sign::CertifiedKey;
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, ServerConfig, SignatureScheme,
 };
-use synod_node::config::{Config, PeerTls};
+use synod_node::config::{Config, PeerTls, TlsConfig};
 use synod_node::metadata::BrokerId;
 use webpki::{EndEntityCert, KeyUsage};
 
@@ -38,7 +39,10 @@ impl PeerSecurity {
         if mode == PeerTls::Off {
             return Ok(PeerSecurity(None));
         }
-        let sides = tls::watch(&config.peers_tls(), watcher, move |it| sides(it, node))?;
+        // In a key store, the node's name identifies its key.
+        let files = TlsConfig { key_alias: None, ..config.peers_tls() };
+        let is_own = move |key: &CertifiedKey| Self::check_node(&key.cert[0], node).is_ok();
+        let sides = tls::watch_preferring(&files, watcher, is_own, move |it| sides(it, node))?;
         Ok(PeerSecurity(Some((mode, sides))))
     }
 
@@ -175,8 +179,7 @@ impl PeerSecurity {
         let chain = vec![params.signed_by(&key, &AUTHORITY)?.into()];
         let key = key.serialize_der().try_into()?;
         let identity = Identity {
-            own: rustls::sign::CertifiedKey::from_der(chain, key, &synod_security::provider())?
-                .into(),
+            own: CertifiedKey::from_der(chain, key, &synod_security::provider())?.into(),
             is_first: true,
             trust: Trust::parse(
                 AUTHORITY.pem().as_bytes(),

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use serde_json::json;
 use synod_node::security::SecurityImage;
 use synod_wire::security::{Mechanism, ScramMechanism};
 use tokio::sync::Semaphore;
 
 use super::Listener;
+use super::claims::token_user;
 use super::jwt::Token;
 use super::scram::{Account, Challenge};
 use crate::clock::unix_time_ms;
@@ -16,17 +18,19 @@ use crate::random::random_id;
 /// Passwords that are hashed at once: anybody can ask for that, and logs need the threads, too.
 static HASHING: Semaphore = Semaphore::const_new(2);
 
-/// Why a client is not believed. That is for the audit log alone.
+/// Why an authentication failed.
 #[derive(Debug)]
 pub(crate) struct Failure {
     /// Whom it claimed to be, if it came so far.
     pub(crate) user: String,
     pub(crate) reason: String,
+    /// Whether the client gets the reason too, and not only the audit log.
+    pub(crate) is_public: bool,
 }
 
 impl Failure {
     pub(crate) fn new(user: &str, reason: impl ToString) -> Failure {
-        Failure { user: user.into(), reason: reason.to_string() }
+        Failure { user: user.into(), reason: reason.to_string(), is_public: false }
     }
 }
 
@@ -108,25 +112,47 @@ async fn oauth(message: &str, listener: &Listener) -> Result<(String, Step), Fai
     let parts = || {
         let (acts_as, pairs) = message.strip_prefix("n,")?.split_once(",\x01")?;
         let token = pairs.split('\x01').find_map(|pair| bearer(pair.strip_prefix("auth=")?))?;
-        Some((acts_as.strip_prefix("a=").unwrap_or(acts_as), token, listener.jwks.as_ref()?))
+        listener.jwks.as_ref().map(|_| (acts_as.strip_prefix("a=").unwrap_or(acts_as), token))
     };
-    let (acts_as, token, jwks) =
+    let (acts_as, token) =
         parts().ok_or_else(|| Failure::new("", "malformed OAUTHBEARER message"))?;
-    let verified = async {
-        let token = Token::parse(token)?;
-        let keys = jwks.keys(token.key_id()).await;
-        token.verify(&keys, &listener.config.oauth, unix_time_ms())
-    };
-    match verified.await {
-        Ok(((user, groups), lifetime)) => {
+    match check_token(token, listener).await {
+        Ok((user, groups, lifetime)) => {
             check_acts_as(acts_as, &user)?;
             Ok((String::new(), Step::Done { user, groups, lifetime: Some(lifetime) }))
         }
-        Err(reason) => {
-            let refused = Exchange::Refused(Failure::new("", reason));
-            Ok((r#"{"status":"invalid_token"}"#.into(), Step::More(refused)))
-        }
+        Err(failure) => Ok(reject_token(failure)),
     }
+}
+
+/// The user of a bearer token, their groups, and for how long it holds.
+pub(crate) async fn check_token(
+    token: &str,
+    listener: &Listener,
+) -> Result<(String, Vec<String>, Duration), Failure> {
+    let jwks =
+        listener.jwks.as_ref().ok_or_else(|| Failure::new("", "the listener takes no tokens"))?;
+    let verified = async {
+        let token = Token::parse(token)?;
+        let keys = jwks.keys(token.key_id()).await;
+        token.verify(&keys, unix_time_ms())
+    };
+    let (claims, lifetime) = verified.await.map_err(|reason| Failure::new("", reason))?;
+    let config = &listener.config.oauth;
+    let (user, groups) = token_user(&claims, config).map_err(|reason| {
+        // The provider has signed this token, so its holder may know what it lacks.
+        let user = claims[&*config.subject_claim].as_str().unwrap_or_default().into();
+        Failure { user, reason, is_public: true }
+    })?;
+    Ok((user, groups, lifetime))
+}
+
+fn reject_token(failure: Failure) -> (String, Step) {
+    let mut error = json!({ "status": "invalid_token" });
+    if failure.is_public {
+        error["error_description"] = json!(failure.reason);
+    }
+    (error.to_string(), Step::More(Exchange::Refused(failure)))
 }
 
 fn check_acts_as(acts_as: &str, user: &str) -> Result<(), Failure> {
@@ -139,7 +165,7 @@ fn check_acts_as(acts_as: &str, user: &str) -> Result<(), Failure> {
 }
 
 /// The token in `Bearer TOKEN`.
-pub(super) fn bearer(authorization: &str) -> Option<&str> {
+pub(crate) fn bearer(authorization: &str) -> Option<&str> {
     let (scheme, token) = authorization.split_once(' ')?;
     scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
 }

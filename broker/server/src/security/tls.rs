@@ -2,6 +2,7 @@
 //!
 //! Session resumption is off, so each connection is validated against the current CAs and time.
 
+use std::collections::BTreeMap;
 use std::mem;
 use std::path::Path;
 use std::sync::Arc;
@@ -13,12 +14,13 @@ use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, ConfigBuilder, ServerConfig, WantsVerifier};
 use synod_node::config::{ClientAuth, TlsConfig};
+use synod_security::key_choice::Suitability;
 use synod_security::{certified_key, keystore, pem, provider};
 use webpki::KeyUsage;
 
 use super::certificate;
 use super::trust::Trust;
-use super::watched::{Watched, Watcher};
+use super::watched::{Content, Watched, Watcher};
 use crate::clock::unix_time_ms;
 
 /// This broker's certificate with its key, and whom it trusts.
@@ -35,6 +37,16 @@ pub(super) fn watch<T: Send + Sync + 'static>(
     watcher: &mut Watcher,
     make: impl Fn(&Identity) -> Result<T, String> + Send + 'static,
 ) -> Result<Watched<T>, String> {
+    watch_preferring(config, watcher, |_| true, make)
+}
+
+/// As [`watch`], with a preference among the keys of a store.
+pub(super) fn watch_preferring<T: Send + Sync + 'static>(
+    config: &TlsConfig,
+    watcher: &mut Watcher,
+    is_preferred: impl Fn(&CertifiedKey) -> bool + Send + 'static,
+    make: impl Fn(&Identity) -> Result<T, String> + Send + 'static,
+) -> Result<Watched<T>, String> {
     let client_auth = config.client_auth;
     let chain = config.certificate.as_deref().ok_or("tls.certificate is not set")?;
     let key = config.key.as_deref().unwrap_or(chain);
@@ -42,18 +54,9 @@ pub(super) fn watch<T: Send + Sync + 'static>(
     let paths: Vec<&Path> = [chain, key].into_iter().chain(authority).collect();
     let (mut is_first, config) = (true, config.clone());
     watcher.watch(&paths, move |files| {
-        let password = |setting: &Option<Box<str>>| keystore::password(setting.as_deref());
-        let open = |file: &[u8]| {
-            keystore::identity(
-                file,
-                &password(&config.keystore_password)?,
-                &password(&config.key_password)?,
-            )
-        };
         let trusted =
             |file: &[u8]| keystore::authorities(file, &password(&config.truststore_password)?);
-        let chain = files[0].parse(|bytes| pem::certificates(&open(bytes)?))?;
-        let own = files[1].parse(|bytes| certified_key(chain, pem::private_key(&open(bytes)?)?))?;
+        let own = own_key(&files[0], &files[1], &config, &is_preferred)?;
         let read = files[0].parse(|_| certificate::read(&own.cert[0]))?;
         let trust =
             files.get(2).map(|file| file.parse(|it| Trust::parse(&trusted(it)?, client_auth)));
@@ -63,6 +66,47 @@ pub(super) fn watch<T: Send + Sync + 'static>(
         identity.reject_renewal(files[0].parse(|_| identity.check_server_usage()))?;
         Ok((files[0].parse(|_| make(&identity))?, Some(read.not_after)))
     })
+}
+
+fn password(setting: &Option<Box<str>>) -> Result<String, String> {
+    keystore::password(setting.as_deref())
+}
+
+fn own_key(
+    chain_file: &Content,
+    key_file: &Content,
+    config: &TlsConfig,
+    is_preferred: impl Fn(&CertifiedKey) -> bool,
+) -> Result<CertifiedKey, String> {
+    let of_store = password(&config.keystore_password)?;
+    let of_key = password(&config.key_password)?;
+    if chain_file == key_file && key_file.parse(|it| Ok(keystore::is_store(it)))? {
+        return key_file.parse(|store| {
+            let keys = keystore::keys(store, &of_store, &of_key)?;
+            choose_key(keys, config.key_alias.as_deref(), is_preferred)
+        });
+    }
+    let open = |file: &[u8]| keystore::identity(file, &of_store, &of_key);
+    let chain = chain_file.parse(|bytes| pem::certificates(&open(bytes)?))?;
+    key_file.parse(|bytes| certified_key(chain, pem::private_key(&open(bytes)?)?))
+}
+
+fn choose_key(
+    mut keys: BTreeMap<String, CertifiedKey>,
+    wanted_alias: Option<&str>,
+    is_preferred: impl Fn(&CertifiedKey) -> bool,
+) -> Result<CertifiedKey, String> {
+    let aliases = Vec::from_iter(keys.keys().cloned());
+    keys.retain(|alias, _| wanted_alias.is_none_or(|it| it.eq_ignore_ascii_case(alias)));
+    let best = keys
+        .into_iter()
+        .min_by_key(|(_, key)| (!is_preferred(key), Suitability::of(key, KeyUsage::server_auth())));
+    let (alias, key) =
+        best.ok_or_else(|| format!("tls.key_alias is none of the usable keys {aliases:?}"))?;
+    if aliases.len() > 1 {
+        tracing::info!("using the key {alias:?} of a key store with {aliases:?}");
+    }
+    Ok(key)
 }
 
 /// The beginning of the settings of a side that dials.

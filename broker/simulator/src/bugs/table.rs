@@ -8,6 +8,7 @@ use self::Detector::{Scenario, Seeds, Test};
 use crate::bugs::bug::Bug;
 use crate::checks::violation::Checked;
 use crate::faults::network_partitions::partition_five_brokers;
+use crate::workloads::archive::slow_upload::clean_up_during_slow_uploads;
 use crate::workloads::flags::Workload;
 use crate::workloads::queues::fetch_from_deposed_leader;
 
@@ -81,6 +82,9 @@ table! {
         DeletionCompactedEarly, ProgressBeforeEvents, LockedWithoutLease, LivingLeaseRevoked,
         RemovalsNotSaved, CheckpointTakenForAll, FenceLowered,
     ]
+    Seeds(Workload { schemas: true, ..Workload::GOVERNED }) => Broker [
+        SchemaUnchecked, SchemaReadUnconfirmed,
+    ]
     Seeds(Workload { queues: true, ..Workload::GOVERNED }) => Broker [
         AckConfirmedEarly, AllLocksReleased, LocksStoredAsFinished, DeadLetterDropped,
         LocksForgotten, StaleReceiptAccepted, DeduplicationIdsForgotten,
@@ -91,8 +95,8 @@ table! {
         DeliveredBeforeStored, DeliveryRenumbered, DeliveredBeforeIndexed, PendingRecordExpired,
     ]
     Seeds(Workload { archives: true, transacts: true, ..Workload::GOVERNED }) => Broker [
-        LateUploadAccepted, TrimmedBeforeUpload, UnstableRecordsTiered, PendingUploadDeleted,
-        BackupObjectDeleted, CutWithoutPause, RestoredTransactionsOpen,
+        LateUploadAccepted, TrimmedBeforeUpload, UnstableRecordsTiered, BackupObjectDeleted,
+        CutWithoutPause, RestoredTransactionsOpen,
     ]
     Seeds(Workload { mirrors: true, ..Workload::GOVERNED }) => Broker [
         SourceEpochInBatch, SourceEpochInCommit, DivergenceUnchecked, CopiedAfterSeal,
@@ -101,6 +105,9 @@ table! {
     ]
     Scenario(fetch_from_deposed_leader) => Broker [
         DeliveryUnconfirmed,
+    ]
+    Scenario(clean_up_during_slow_uploads) => Broker [
+        PendingUploadDeleted,
     ]
     Scenario(partition_five_brokers) => Broker [
         ConnectivityIgnored,

@@ -118,7 +118,10 @@ impl World {
             return Ok(());
         }
         self.clients.quiet = true;
-        let are_done = self.clients.are_done() && self.transactions.are_done() && self.kv.is_done();
+        let are_done = self.clients.are_done()
+            && self.transactions.are_done()
+            && self.kv.is_done()
+            && self.schemas.is_done();
         let have_written =
             [&self.compaction.writers, &self.queues.writers, &self.scheduled.writers]
                 .iter()

@@ -20,6 +20,7 @@ const LIMITS: Limits = Limits {
     manifest_length: 4,
     cache_size: 24_000,
     period_ms: 100,
+    rescan_ms: 2000,
 };
 
 struct Flag(AtomicBool);

@@ -16,6 +16,7 @@ pub(crate) struct Outbox {
     pub(crate) image: ImageReader,
     pub(crate) kv: Forwarder,
     pub(crate) archive: Arc<synod_archive::Hub>,
+    pub(crate) registry: Arc<synod_registry::Hub>,
     wall_ms: Arc<AtomicI64>,
     sent: Arc<Mutex<Vec<(NodeId, ControlMessage)>>>,
 }
@@ -25,6 +26,7 @@ impl Outbox {
         Outbox {
             image,
             archive: Arc::default(),
+            registry: Arc::default(),
             kv: Forwarder::default(),
             wall_ms: Arc::default(),
             sent: Arc::default(),

@@ -215,6 +215,7 @@ impl Machine {
             routes: synod_node::routes::routes(&outbox.kv)
                 .into_iter()
                 .chain([outbox.archive.route()])
+                .chain(outbox.registry.routes())
                 .collect(),
             transport: Box::new(outbox.clone()),
         });
@@ -229,7 +230,7 @@ impl Machine {
             copy_budgets: Default::default(),
             producer_budget: synod_node::memory::Budgets::default().producers,
             leftovers,
-            kinds: setting.kinds(ended),
+            kinds: setting.kinds(ended, &outbox.registry),
             attached: setting.attached(crate::cluster::process::machine_of(broker.0)),
             calls,
             control,

@@ -163,7 +163,7 @@ pub(crate) struct Process {
     /// The machine's wall clock in this turn.
     pub(crate) system_ms: i64,
     source: Source,
-    outbox: Outbox,
+    pub(crate) outbox: Outbox,
     /// Up to where the shard has followed the image.
     followed_end: u64,
     /// Up to where the invariants have looked at the image.

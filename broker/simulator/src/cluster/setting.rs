@@ -15,6 +15,7 @@ use synod_node::kafka_config::{ConfigView, SharedConfigs, StaticConfigs, Tiering
 use synod_node::kv::{KV_TOPIC, KvService};
 use synod_node::limits::PARTITIONS_PER_TURN;
 use synod_node::memory::Budgets;
+use synod_node::metadata::SCHEMAS_TOPIC;
 use synod_node::metadata::{BrokerId, MetadataImage, TopicImage};
 use synod_node::metadata_quorum::{METADATA_KEY, MetadataConfig};
 use synod_node::partition::{log_config, replica_config};
@@ -32,6 +33,9 @@ use crate::workloads::kv::{FENCED_TOPIC, LOCK};
 use crate::workloads::mirror::{MIRROR_TOPIC, Reads};
 use crate::workloads::queues::GROUP_BOUNDS;
 use crate::workloads::scheduled::{SOURCE_TOPIC, TARGET_TOPIC};
+
+/// So small that the few jobs of a run divide the states of their queues into pages.
+const PAGE_SIZE: usize = 16;
 
 /// What replicas and logs are configured with.
 #[derive(Debug)]
@@ -73,6 +77,8 @@ impl Setting {
         config.object_store.url = options.workload.archives.then(|| "file:///simulated".into());
         config.object_store.upload_interval = Duration::from_millis(300);
         config.object_store.cleanup_interval = Duration::from_millis(700);
+        // One cluster alone must be safe without it.
+        config.object_store.cleanup_grace_period = Duration::ZERO;
         if options.workload.scheduled || options.workload.archives || options.has_retention() {
             config.storage.retention_check_interval = Duration::from_millis(500);
         }
@@ -109,7 +115,7 @@ impl Setting {
     }
 
     /// The services of all brokers, with sessions and pauses that fit into a run.
-    pub(crate) fn kinds(&self, ended: &Outgoing) -> Vec<Kind> {
+    pub(crate) fn kinds(&self, ended: &Outgoing, registry: &Arc<synod_registry::Hub>) -> Vec<Kind> {
         let config = Arc::new(GroupConfig {
             min_session_timeout: Duration::from_millis(100),
             initial_rebalance_delay: Duration::from_millis(50),
@@ -131,6 +137,7 @@ impl Setting {
             Kind::new(OFFSETS_TOPIC, coordinate),
             Kind::new(TRANSACTIONS_TOPIC, coordinate_transactions),
             Kind::new(KV_TOPIC, serve_keys).with_standbys(),
+            synod_registry::kind(registry.clone(), Budgets::default().schemas),
         ]
     }
 
@@ -139,9 +146,14 @@ impl Setting {
         let statics = StaticConfigs::new(&self.config)
             .unwrap_or_else(|error| unreachable!("the settings are valid: {error}"));
         vec![
-            synod_node::queues::kind(BrokerId(1), Arc::new(statics), Budgets::default().queues),
+            synod_node::queues::kind(
+                BrokerId(1),
+                Arc::new(statics),
+                Budgets::default().queues,
+                PAGE_SIZE,
+            ),
             synod_node::deduplication::kind(Budgets::default().queues),
-            synod_node::schedule::kind(Budgets::default().schedules),
+            synod_node::schedule::kind(Budgets::default().schedules, None),
             synod_mirror::kind(self.mirror_reads.hub(broker)),
         ]
     }
@@ -180,7 +192,7 @@ impl Setting {
             }
             Arc::clone(match &*topic.name {
                 COMPACTED_TOPIC => &compacted,
-                OFFSETS_TOPIC | TRANSACTIONS_TOPIC | KV_TOPIC => &internal,
+                OFFSETS_TOPIC | TRANSACTIONS_TOPIC | KV_TOPIC | SCHEMAS_TOPIC => &internal,
                 FENCED_TOPIC => &fenced,
                 SOURCE_TOPIC => &scheduled,
                 _ => &others,

@@ -30,6 +30,7 @@
 //! | S28 mirrors | for each decided batch and each fetched offset, and at the end |
 //! | S29 receipts | for each response to a worker without a session, and at the end |
 //! | S30 object store | after each change of the store or the metadata, and for each restore |
+//! | S31 schemas | for each response of the registry, and at the end for each id |
 //!
 //! S14 (a superseded leader acks nothing) is S5 at the time of the ack: what it acks would not be
 //! decided.
@@ -65,6 +66,7 @@ pub(super) mod s27_schedules;
 pub(super) mod s28_mirrors;
 pub(super) mod s29_receipts;
 pub(super) mod s30_archive;
+pub(super) mod s31_schemas;
 
 use std::collections::BTreeMap;
 

@@ -5,7 +5,8 @@
 //! * A tiered log's start moves only forwards, and only on request. It has a gap only where a
 //!   deletion was requested before it was tiered: a minority may have applied that.
 //! * A backup has all that was decided before its command. None of its records was appended after
-//!   one that it lacks was decided. A restore has the same records.
+//!   one that it lacks was decided. A restore has the same records. A partial backup names each
+//!   partition for which that does not hold.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -156,8 +157,8 @@ pub(crate) struct Archive {
     pub(crate) requested: BTreeMap<String, BTreeMap<PartitionKey, u64>>,
     /// The backups that are checked, by id.
     pub(crate) backups: BTreeMap<u64, Contents>,
-    /// What restored topics must have.
-    pub(crate) restoring: BTreeMap<TopicId, SavedTopic>,
+    /// What restored topics must have, and whether their backup is complete.
+    pub(crate) restoring: BTreeMap<TopicId, (SavedTopic, bool)>,
     /// The image's end and the number of deletions at the last check.
     checked: (u64, u64),
 }
@@ -308,6 +309,8 @@ impl Invariants {
         for backup in &image.catalog().backups {
             if !self.archive.backups.contains_key(&backup.info.id) {
                 let contents = self.archive.objects.contents(backup)?;
+                let is_marked = backup.info.lacks.is_none() == contents.lacks.is_empty();
+                demand(NAME, is_marked, || format!("{backup:?} lacks {:?}", contents.lacks))?;
                 self.check_backup(&backup.info.name, &contents)?;
                 self.archive.backups.insert(backup.info.id, contents);
             }
@@ -317,9 +320,11 @@ impl Invariants {
         {
             let topics =
                 self.archive.backups.get(&backup.info.id).into_iter().flat_map(|it| &it.topics);
-            self.archive
-                .restoring
-                .extend(topics.filter(|it| it.name == *topic).map(|it| (*id, it.clone())));
+            self.archive.restoring.extend(
+                topics
+                    .filter(|it| it.name == *topic)
+                    .map(|it| (*id, (it.clone(), backup.info.lacks.is_none()))),
+            );
         }
         self.archive.needed(image, image.catalog().backups.iter().map(|it| it.info.id)).map(drop)
     }
@@ -331,19 +336,24 @@ impl Invariants {
             let (key, Position { start, end, .. }) =
                 (topic.id.partition(index), saved.position.clone());
             let acked = archive.requested[name].get(&key).copied().unwrap_or(0);
-            demand(NAME, end >= acked, || {
+            let lack =
+                contents.lacks.iter().find(|it| it.topic == topic.name && it.partition == index);
+            let ends_early = lack.is_some_and(|it| it.ends_early);
+            demand(NAME, end >= acked || ends_early, || {
                 format!("{name} ends at {end} in {key}, before {acked}")
             })?;
             let bytes = archive.objects.read(saved.root.as_ref(), start..end)?;
             archive.compare(key, &bytes, u64::MAX)?;
-            if let Some(known) =
-                self.compaction.get(&key).filter(|_| saved.position.stable_end == end)
+            if let Some(known) = self
+                .compaction
+                .get(&key)
+                .filter(|_| saved.position.stable_end == end && lack.is_none())
             {
                 let mut values = s23_compaction::Values::default();
                 values.read(0, [bytes.clone()], aborted_in(&bytes))?;
                 s23_compaction::check(known, name, end, &values)?;
             }
-            let Some(log) = archive.logs.get(&key) else { continue };
+            let Some(log) = archive.logs.get(&key).filter(|_| !ends_early) else { continue };
             let appended = log.appended.iter().find(|it| it.0 >= end && end > 0);
             last_appended = last_appended.max(appended.map(|it| (it.1, key)));
             let missing = log.decided.iter().find(|it| it.0 > end).map_or(Micros::MAX, |it| it.1);

@@ -26,9 +26,11 @@ use crate::workloads::kv::{FENCED_TOPIC, KV_TOPICS, LOCK, STORE_KEY};
 use crate::workloads::mirror::is_mirrored;
 use crate::workloads::queues::{JOBS_KEY, is_of_queues};
 use crate::workloads::scheduled::{SOURCE_KEY, is_of_schedules};
+use crate::workloads::schemas::SCHEMAS_KEY;
 use crate::workloads::transactions::{self, DATA_ID, DATA_TOPIC, STATE_ID, is_transacted};
 use crate::workloads::undelete::is_stand_in;
 use crate::world::{Event, World};
+use synod_node::metadata::SCHEMAS_TOPIC;
 
 /// How often the administrator looks at what became of its requests.
 const INTERVAL: Micros = 50 * MS;
@@ -94,6 +96,14 @@ impl World {
             let configs = if *name == FENCED_TOPIC { &[("fence.lock", LOCK)][..] } else { &[] };
             return self
                 .ask(create_with((key.topic, name, 1, self.options.replica_count), configs));
+        }
+        if self.options.workload.schemas && !self.controller.has_topic(SCHEMAS_TOPIC) {
+            return self.ask(create((
+                SCHEMAS_KEY.topic,
+                SCHEMAS_TOPIC,
+                1,
+                self.options.replica_count,
+            )));
         }
         if self.options.workload.compacts && !self.controller.has_topic(COMPACTED_TOPIC) {
             let topic = (COMPACTED_ID, COMPACTED_TOPIC, 1, self.options.replica_count);
@@ -211,6 +221,9 @@ impl World {
         }
         if news.created.contains(&STORE_KEY) {
             self.begin_kv();
+        }
+        if news.created.contains(&SCHEMAS_KEY) {
+            self.begin_schemas();
         }
         if news.created.contains(&COMPACTED_KEY) {
             self.begin_compaction();

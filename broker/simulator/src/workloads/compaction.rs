@@ -9,6 +9,7 @@ use crate::invariants::s23_compaction::{self, Values};
 use crate::workloads::groups::is_of_groups;
 use crate::workloads::key_writers::KeyWriters;
 use crate::workloads::kv::{FENCED_KEY, STORE_KEY};
+use crate::workloads::schemas::SCHEMAS_KEY;
 use crate::workloads::transactions::is_of_transactions;
 use crate::world::{Event, World};
 
@@ -25,7 +26,7 @@ const KEYS: u64 = 6;
 
 /// Whether a partition is compacted: this one, and those that hold the brokers' own state.
 pub(crate) fn is_compacted(key: PartitionKey) -> bool {
-    [COMPACTED_KEY, STORE_KEY, FENCED_KEY].contains(&key)
+    [COMPACTED_KEY, STORE_KEY, FENCED_KEY, SCHEMAS_KEY].contains(&key)
         || is_of_groups(key)
         || is_of_transactions(key)
 }

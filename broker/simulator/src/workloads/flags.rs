@@ -22,6 +22,9 @@ pub(crate) struct Workload {
     /// Run KV store clients (keys, watches, locks), with the real controller.
     #[arg(long)]
     pub(crate) kv: bool,
+    /// Register and resolve schemas, with the real controller.
+    #[arg(long)]
+    pub(crate) schemas: bool,
     /// Add a compacted topic, with the real controller.
     #[arg(long)]
     pub(crate) compacts: bool,
@@ -58,6 +61,7 @@ impl Workload {
         transacts: false,
         third_party: false,
         kv: false,
+        schemas: false,
         compacts: false,
         queues: false,
         scheduled: false,
@@ -84,6 +88,7 @@ impl Workload {
             Workload { transacts: true, ..base },
             Workload { third_party: true, compacts: true, ..base },
             Workload { kv: true, ..base },
+            Workload { schemas: true, ..base },
             Workload { queues: true, compacts: true, ..base },
             Workload { queues: true, scheduled: true, ..base },
             Workload { mirrors: true, ..base },
@@ -109,6 +114,7 @@ impl fmt::Display for Workload {
             (self.transacts, "transacts"),
             (self.third_party, "third-party"),
             (self.kv, "kv"),
+            (self.schemas, "schemas"),
             (self.compacts, "compacts"),
             (self.queues, "queues"),
             (self.scheduled, "scheduled"),

@@ -14,6 +14,7 @@ pub(crate) mod operator;
 pub(crate) mod queues;
 pub(crate) mod request;
 pub(crate) mod scheduled;
+pub(crate) mod schemas;
 pub(crate) mod third_party;
 pub(crate) mod transactions;
 pub(crate) mod undelete;

@@ -4,13 +4,16 @@
 use std::sync::Arc;
 
 use synod_node::controller::Ask;
+use synod_node::controller::queues::{QueueDeletion, QueueRequest};
 use synod_node::controller::request::TopicRef;
 use synod_node::metadata::record::UNDELETE_LEVEL;
-use synod_node::metadata::{TopicImage, is_internal};
+use synod_node::metadata::{DEFINITION_LEVEL, TopicImage, is_internal};
+use synod_wire::queues::DeletionScope;
 
 use crate::agenda::{MS, SECOND};
 use crate::workloads::admin::create_with;
 use crate::workloads::mirror::MIRROR_TOPIC;
+use crate::workloads::queues::{JOBS_TOPIC, MESSAGES};
 use crate::workloads::transactions::DATA_TOPIC;
 use crate::world::World;
 
@@ -33,11 +36,36 @@ impl World {
         if let Some(stand_in) = image.deleted_topics().next().filter(|_| self.random.chance(30)) {
             return Some(Ask::PurgeTopic(stand_in.id));
         }
+        if self.options.workload.queues && self.random.chance(40) {
+            return self.next_queue_change();
+        }
         // A mirrored topic is not kept during its promotion.
         let topics =
             image.topics().filter(|it| !is_internal(&it.name) && &*it.name != MIRROR_TOPIC);
         let ids: Vec<_> = topics.map(|it| it.id).collect();
         Some(Ask::DeleteTopics(vec![TopicRef::Id(self.random.pick(&ids))]))
+    }
+
+    /// Migrates a queue, deletes it as DeleteGroups does, or restores it. It keeps its configs.
+    fn next_queue_change(&mut self) -> Option<Ask> {
+        let image =
+            Some(self.controller.image().clone()).filter(|it| it.has_level(DEFINITION_LEVEL))?;
+        let groups = Vec::from_iter(image.configured_groups());
+        let name = (!groups.is_empty()).then(|| self.random.pick(&groups))?.to_string();
+        let topic = if name == MESSAGES { MESSAGES } else { JOBS_TOPIC };
+        Some(Ask::Queue(match (image.queue(&name), image.deleted_queue(&name)) {
+            (None, None) => QueueRequest::Adopt { name, topics: [topic.into()].into() },
+            (None, Some(_)) => QueueRequest::Undelete(name),
+            // Receivers cannot use a deleted queue.
+            (Some(_), _) if name == MESSAGES => return None,
+            (Some(_), _) => QueueRequest::Delete(QueueDeletion {
+                name,
+                scope: DeletionScope::NoTopics,
+                topics: Vec::new(),
+                progress: [(image.topic_id(topic)?, Vec::new())].into(),
+                leaves_configs: true,
+            }),
+        }))
     }
 
     /// A workload's topic that is deleted.

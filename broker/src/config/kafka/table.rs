@@ -223,7 +223,10 @@ static ROWS: &[(&str, Rule)] = &[
         "sasl.oauthbearer.allow.unverified.*",
         IgnoredUnless("false", "oauth.issuer and oauth.audience decide what is verified"),
     ),
-    ("confluent.schema.registry.url", Ignored("Synod does not validate schemas")),
+    (
+        "confluent.schema.registry.url",
+        Ignored("topics validate against the built-in registry; see `synod schema import`"),
+    ),
     ("create.topics", Ignored("create topics with `synod topic create` or `synod topic apply`")),
     (
         "bootstrap.servers security.protocol sasl.mechanism sasl.username sasl.password",

@@ -20,6 +20,7 @@ pub(super) static SETTINGS: &[Setting] = &[
             "PEM, JKS or PKCS#12 file with the CAs that verify clients and brokers."
         )
     },
+    setting!(tls.key_alias, "Alias of the key in a store with several. Unset: the most suitable."),
     setting!(tls.keystore_password, "Password of a store in tls.certificate, or file:PATH."),
     setting!(tls.key_password, "Password of the key in a JKS store, if it differs, or file:PATH."),
     setting!(tls.truststore_password, "Password of a store in tls.ca_file, or file:PATH."),
@@ -59,6 +60,16 @@ pub(super) static SETTINGS: &[Setting] = &[
     ),
     setting!(oauth.subject_claim, "Token claim that contains the user name."),
     setting!(oauth.groups_claim, "Token claim with the user's groups, for Group: principals."),
+    setting!(
+        oauth.allow_missing_groups,
+        "Whether a token without oauth.groups_claim is in no group. Otherwise every ACL that \
+         denies a group applies to it."
+    ),
+    setting!(
+        oauth.allow_unverified_email,
+        "Whether a user name may be an email address that the provider has not verified."
+    ),
+    setting!(oauth.required_claims, "Claims that every token must have, with their values."),
     setting!(acl.enabled, "Whether ACLs are enforced."),
     setting!(acl.super_users, "Principals that may perform any operation, regardless of ACLs."),
     Setting {
@@ -94,6 +105,19 @@ pub(super) static SETTINGS: &[Setting] = &[
         "Whether a broker that authenticates clients admits new brokers without mTLS."
     ),
     setting!(sqs.tls, "Whether sqs_listen uses TLS, with tls.certificate."),
+    setting!(
+        sqs.encrypted_disks,
+        "Declares that all brokers' disks are encrypted, so queues may set SqsManagedSseEnabled."
+    ),
+    setting!(
+        registry.tls,
+        "Whether registry_listen uses TLS. Unset: it does if all Kafka listeners do."
+    ),
+    setting!(
+        registry.allow_anonymous,
+        "Whether the schema registry serves requests without credentials, as User:ANONYMOUS, \
+         although a Kafka listener authenticates its clients."
+    ),
     setting!(http.tls, "Whether the HTTP port uses TLS, with tls.certificate."),
     setting!(
         http.token_file,

@@ -43,10 +43,14 @@ const BROKER_ARGS: &[&str] = &[
 /// A restart hides a leak, so only this broker gets the fault that ends a process.
 const RESTARTED: u32 = 3;
 
+/// The first quarter must cover the warm-up. For more than ten minutes the allocator's per-thread
+/// heaps grow, and so do the fetch sessions that clients have abandoned.
+const SECONDS: u64 = 45 * 60;
+
 const ROUND_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-#[ignore = "manual: takes 20 minutes; a step of .ci/long"]
+#[ignore = "manual: takes 45 minutes; a step of .ci/long"]
 async fn no_resource_grows_while_a_cluster_ages_under_faults() {
     let mut random = seeded_random();
     let mut cluster = TestCluster::start_faulty(3, BROKER_ARGS).await;
@@ -58,7 +62,7 @@ async fn no_resource_grows_while_a_cluster_ages_under_faults() {
     ledger.add_sender(Guarantee::Exact, ProducerConfig::default(), load).await.expect("a sender");
 
     let started = Instant::now();
-    let end = started + Duration::from_secs(variable("SYNOD_SOAK_SECONDS", 1200));
+    let end = started + Duration::from_secs(variable("SYNOD_SOAK_SECONDS", SECONDS));
     let mut workloads = JoinSet::new();
     for (churn, pause) in WORKLOADS {
         let kv = cluster.kv(1).expect("a KV listener").to_owned();

@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
+import { statfsSync } from "node:fs";
 import http from "node:http";
 import {
   browser,
@@ -131,6 +132,8 @@ async function nothingIsOffTheScreen() {
     "topic?name=orders",
     "groups",
     "queues",
+    `queue?id=${encodeURIComponent(`q${HOSTILE}`)}`,
+    `queue-jobs?id=${encodeURIComponent(`q${HOSTILE}`)}`,
     "connections",
     "settings",
     "broker?id=1",
@@ -173,7 +176,9 @@ async function watchAFailover() {
   const partitions = JSON.parse(synod(["cluster", "paxos", "orders", "--json"]));
   const { broker, partition } = partitions.find((it) => it.role === "leader" && it.broker !== 1);
   const row = `tr[data-partition="orders-${partition}"]`;
-  await see("Healthy: 3 brokers");
+  // The brokers' data is beside this file, on a disk that may be nearly full.
+  const disk = statfsSync(setup.passwordFile);
+  await see(disk.bavail / disk.blocks < 0.06 ? " free of " : "Healthy: 3 brokers");
   await see(/leader.*lag 0/, `${row} [data-broker="${broker}"]`);
   await page.evaluate(() => document.body.classList.add("same-page"));
   process.kill(setup.processIds[broker - 1], "SIGKILL");

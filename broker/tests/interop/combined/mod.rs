@@ -1,7 +1,7 @@
 //! Java, librdkafka and franz-go run transactional pipelines, idempotent writes, a queue and a
 //! KIP-848 group, next to an SQS FIFO queue, scheduled records, compare-and-set on the KV store,
-//! tiering, backups and a mirror, while disks, clocks and links fail, and brokers are killed,
-//! paused, joined, drained, replaced and removed. See `docs/internals/testing.md`.
+//! schemas, tiering, backups and a mirror, while disks, clocks and links fail, and brokers are
+//! killed, paused, joined, drained, replaced and removed. See `docs/internals/testing.md`.
 
 mod driver;
 mod faults;
@@ -13,6 +13,7 @@ mod queue;
 mod register;
 mod routes;
 mod schedule;
+mod schemas;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -31,6 +32,7 @@ use self::driver::Driver;
 use self::fifo::Fifo;
 use self::register::Register;
 use self::schedule::Schedule;
+use self::schemas::Schemas;
 use crate::chaos::cluster::TestCluster;
 use crate::chaos::scrape::until;
 use crate::chaos::variable;
@@ -52,10 +54,11 @@ const UNDELETED: &str = "undeleted";
 const PARTITIONS: i32 = 2;
 
 /// Few internal partitions keep the reassignments short, and frequent heartbeats the rebalances.
-const BROKER_ARGS: [&str; 9] = [
+const BROKER_ARGS: [&str; 10] = [
     "--set=backup.interval=10s",
     "--set=storage.retention_check_interval=2s",
     "--sqs-listen=127.0.0.1:0",
+    "--registry-listen=127.0.0.1:0",
     "--kv-listen=127.0.0.1:0",
     "--set=groups.offsets_partitions=2",
     "--set=transactions.state_partitions=2",
@@ -136,6 +139,7 @@ async fn run(seed: u64) -> String {
     }
     let register = Register::start(&cluster, seed);
     let fifo = Fifo::start(register.routes(), seed);
+    let schemas = Schemas::start(register.routes(), seed);
     let schedule = Schedule::start(admin.cluster(), seed);
 
     let outages =
@@ -156,7 +160,7 @@ async fn run(seed: u64) -> String {
     drop(running);
     cluster.run(&format!("topic undelete {UNDELETED}"));
     cluster.judge(deleted).await;
-    let (messages, swaps) = (fifo.judge(), register.judge());
+    let (messages, schemas, swaps) = (fifo.judge(), schemas.judge(), register.judge());
     let results: Vec<_> = drivers.into_iter().map(Driver::finish).collect();
     let records = judge::topics(admin.cluster(), &results).await;
     let jobs = queue::judge(admin.cluster(), &results, &ends).await;
@@ -168,7 +172,8 @@ async fn run(seed: u64) -> String {
     let failures: Vec<_> = results.iter().map(|result| result.failures.len()).collect();
     format!(
         "no anomaly; {outages:?}; {changes}; {records} records, {swaps} swaps, {jobs}, {timers}, \
-         {messages} SQS messages, transactions committed {commits:?}, failed {failures:?}"
+         {messages} SQS messages, {schemas} schemas, transactions committed {commits:?}, \
+         failed {failures:?}"
     )
 }
 

@@ -18,15 +18,17 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) enum Port {
     Kv,
     Sqs,
+    /// Its methods are the beginnings of request lines.
+    Registry,
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Routes(Arc<RwLock<BTreeMap<u32, [String; 2]>>>);
+pub(super) struct Routes(Arc<RwLock<BTreeMap<u32, [String; 3]>>>);
 
 impl Routes {
     pub(super) fn add(&self, cluster: &TestCluster, node: u32) {
-        let addresses =
-            [cluster.kv(node), cluster.sqs(node)].map(|it| it.expect("a ready broker").into());
+        let addresses = [cluster.kv(node), cluster.sqs(node), cluster.registry(node)]
+            .map(|it| it.expect("a ready broker").into());
         self.0.write().expect("no client panics").insert(node, addresses);
     }
 
@@ -56,11 +58,14 @@ impl Routes {
         let head = match port {
             Port::Kv => format!("POST /v3/kv/{method} HTTP/1.0"),
             Port::Sqs => format!("POST / HTTP/1.0\r\nX-Amz-Target: AmazonSQS.{method}"),
+            Port::Registry => format!("{method} HTTP/1.0\r\nContent-Type: application/json"),
         };
         let (body, mut response) = (request.to_string(), String::new());
         let request = format!("{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
         stream.write_all(request.as_bytes()).ok()?;
         stream.read_to_string(&mut response).ok()?;
+        let is_rejected = matches!(port, Port::Registry) && response.starts_with("HTTP/1.0 4");
+        assert!(!is_rejected, "{method}: {response}");
         let (_, body) = response.split_once("\r\n\r\n").filter(|it| it.0.contains(" 200 OK"))?;
         serde_json::from_str(body).ok()
     }

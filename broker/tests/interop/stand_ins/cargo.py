@@ -31,7 +31,7 @@ def parse(words):
     parser.add_argument("filter", nargs="?")
     for flag in ["workspace", "lib", "tests", "all-targets", "locked", "no-fail-fast"]:
         parser.add_argument(f"--{flag}", action="store_true")
-    for option in ["test", "path", "manifest-path", "features"]:
+    for option in ["test", "example", "path", "manifest-path", "features"]:
         parser.add_argument(f"--{option}")
     parser.add_argument("-p", dest="packages", action="append", default=[])
     parser.add_argument("--profile", default="dev")
@@ -125,6 +125,9 @@ def main():
     programs = [it for it in targets if it["kind"] == ["bin"]]
     if options.command == "test":
         test(options, targets, arguments)
+    elif options.example:
+        examples = [it["name"] for it in targets if it["kind"] == ["example"]]
+        require(options.example in examples, f"there is no example {options.example}")
     elif options.command == "run":
         run(programs, arguments)
     elif options.command != "clippy":

@@ -151,19 +151,7 @@ impl Settings {
         match (&self.tls_certificate, &self.tls_key) {
             (None, None) => {}
             (None, Some(_)) => return Err("--tls-key requires --tls-certificate".into()),
-            (Some(certificate), key) => {
-                let chain = certificate.read_as(pem::certificates)?;
-                let key = match key {
-                    Some(key) => key.read_as(pem::private_key)?,
-                    None => pem::private_key(&chain).map(|_| chain.clone()).map_err(|reason| {
-                        format!(
-                            "{certificate} (used as the key file, since --tls-key is not set): \
-                             {reason}"
-                        )
-                    })?,
-                };
-                tls = tls.identity(&chain, &key).map_err(|error| error.to_string())?;
-            }
+            (Some(certificate), key) => tls = with_identity(tls, certificate, key.as_ref())?,
         }
         Ok(Some(if self.any_host_name { tls.any_host_name() } else { tls }))
     }
@@ -193,10 +181,32 @@ impl Settings {
     }
 }
 
+fn with_identity(tls: Tls, certificate: &Source, key: Option<&Source>) -> Result<Tls, String> {
+    let chain = certificate.read()?;
+    if let Source::Store { password, key_password: Some(key_password), .. } = certificate
+        && keystore::is_store(&chain)
+    {
+        let keys = certificate.context(keystore::keys(&chain, password, key_password))?;
+        return Ok(tls.identities(keys.into_values()));
+    }
+    certificate.context(pem::certificates(&chain))?;
+    let key = match key {
+        Some(source) => {
+            let key = source.read()?;
+            source.context(pem::private_key(&key))?;
+            key
+        }
+        None => pem::private_key(&chain).map(|_| chain.clone()).map_err(|reason| {
+            format!("{certificate} (used as the key file, since --tls-key is not set): {reason}")
+        })?,
+    };
+    tls.identity(&chain, &key).map_err(|error| error.to_string())
+}
+
 /// TLS with this authority, or else the system's.
 pub(crate) fn trusting(authority: Option<&Source>) -> Result<Tls, String> {
     let tls = match authority {
-        Some(source) => Tls::with_ca(&source.read_as(pem::authorities)?),
+        Some(source) => Tls::with_ca(&source.read_cas()?),
         None => Tls::with_system_cas(),
     };
     tls.map_err(|error| error.to_string())
@@ -247,18 +257,16 @@ impl Source {
         secret(&self.read()?).map_err(|reason| format!("{self}: {reason}"))
     }
 
-    /// The content, checked here so that an error is told with the name of the file.
-    fn read_as<T>(&self, check: fn(&[u8]) -> Result<T, String>) -> Result<Vec<u8>, String> {
-        let bytes = match self {
-            Self::Store { password, key_password: Some(of_key), .. } => {
-                keystore::identity(&self.read()?, password, of_key)
-            }
-            Self::Store { password, .. } => keystore::authorities(&self.read()?, password),
-            _ => Ok(self.read()?),
-        };
-        let bytes = bytes.map_err(|reason| format!("{self}: {reason}"))?;
-        check(&bytes).map_err(|reason| format!("{self}: {reason}"))?;
+    /// The CA certificates as PEM. They are checked here, so that an error names the file.
+    fn read_cas(&self) -> Result<Vec<u8>, String> {
+        let password = if let Self::Store { password, .. } = self { password } else { "" };
+        let bytes = self.context(keystore::authorities(&self.read()?, password))?;
+        self.context(pem::authorities(&bytes))?;
         Ok(bytes)
+    }
+
+    fn context<T>(&self, result: Result<T, String>) -> Result<T, String> {
+        result.map_err(|reason| format!("{self}: {reason}"))
     }
 }
 

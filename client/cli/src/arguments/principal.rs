@@ -13,7 +13,21 @@ pub(crate) fn to_store(typed: &str) -> String {
              openssl x509 -noout -subject -nameopt RFC2253 -in FILE"
         ));
     }
+    if let Some((kind, group)) = name.split_once(':')
+        && matches!(kind.to_lowercase().trim_end_matches('s'), "group" | "role" | "team")
+    {
+        complain(&format!("warning: {name} names a user; in ACLs, a group is Group:{group}"));
+    }
     name
+}
+
+/// Warns if the group of a new ACL is unlikely to match a client.
+pub(crate) fn check_group(name: &str) {
+    if name.contains('*') || name.trim() != name {
+        complain(&format!(
+            "warning: 'Group:{name}' may match no client: spaces and * are part of a group's name"
+        ));
+    }
 }
 
 /// The name to look for. Other tools store any spelling, so one that exists is taken as it is.

@@ -36,7 +36,7 @@ pub struct ScheduleArgs {
     pub cancel: bool,
 }
 
-fn delay(text: &str) -> Result<String, &'static str> {
+pub(crate) fn delay(text: &str) -> Result<String, &'static str> {
     let expected = "expected a duration such as 30s or 1h30m (units: ms, s, m, h, d, w)";
     // Brokers of every release read milliseconds.
     let converted = || Some(format!("{}ms", parse_any_delay(text)?));

@@ -85,10 +85,7 @@ pub(crate) fn confirm(verb: &str, matches: &[String]) -> Result<(), Failure> {
     }
     let names: String = matches.iter().map(|name| format!("  {name}\n")).collect();
     let count = matches.len();
-    match prompt::is_agreed(&format!("Matching topics ({count}):\n{names}Really {verb} them?"))? {
-        true => Ok(()),
-        false => Err(Failure::failed("nothing was changed")),
-    }
+    prompt::confirm(false, &format!("Matching topics ({count}):\n{names}Really {verb} them?"))
 }
 
 /// The current state of a topic. The error for an unknown one has a suggestion.

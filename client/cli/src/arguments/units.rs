@@ -42,6 +42,36 @@ fn duration(text: &str, unit: Duration) -> Result<u64, &'static str> {
     parse_whole(text, unit).ok_or("only whole multiples of the unit in its name")
 }
 
+/// The value of a flag whose bare number means milliseconds. In the HTTP and SQS APIs the same
+/// number means seconds.
+#[derive(Clone, Debug)]
+pub(crate) struct Milliseconds {
+    pub(crate) count: u32,
+    has_unit: bool,
+}
+
+impl Milliseconds {
+    /// A smaller number without a unit was probably meant as seconds.
+    const PLAUSIBLE_COUNT: u32 = 10_000;
+
+    pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
+        let count = plain_setting_value("ms", text).ok().and_then(|ms| ms.parse().ok());
+        let count = count.ok_or("expected a duration such as 500ms, 30s or 5m")?;
+        Ok(Milliseconds { count, has_unit: text.contains(char::is_alphabetic) })
+    }
+
+    pub(crate) fn warning(&self, flag: &str) -> Option<String> {
+        let Milliseconds { count, has_unit } = *self;
+        (!has_unit && (1..Self::PLAUSIBLE_COUNT).contains(&count)).then(|| {
+            let seconds = f64::from(count) / 1000.0;
+            format!(
+                "warning: {flag} {count} has no unit, and is taken as {seconds} seconds; write \
+                 {count}s for seconds, or {count}ms if this is intended"
+            )
+        })
+    }
+}
+
 /// Parses the time to live of a lease, in seconds.
 pub(crate) fn parse_ttl(text: &str) -> Result<i64, &'static str> {
     let seconds = parse_whole(text, SECOND).and_then(|it| it.try_into().ok());
@@ -80,6 +110,16 @@ mod tests {
             ("synod.copy.rate", "10MB", "10000000"),
         ] {
             assert_eq!(plain_setting_value(name, value).as_deref(), Ok(plain), "{name}={value}");
+        }
+    }
+
+    #[test]
+    fn only_a_small_number_without_a_unit_gets_a_warning() {
+        let warning = |text| Milliseconds::parse(text).expect(text).warning("backoff");
+        assert!(warning("300").is_some_and(|it| it.contains("taken as 0.3 seconds; write 300s")));
+        assert!(warning("3_600").is_some());
+        for text in ["300ms", "3s", "0", "10000"] {
+            assert_eq!(warning(text), None, "{text}");
         }
     }
 

@@ -13,6 +13,7 @@ use crate::commands::kv::{self, KvCommand, LeaseCommand};
 use crate::commands::mirror::{self, MirrorCommand};
 use crate::commands::queue::{self, QueueCommand};
 use crate::commands::quota::{self, QuotaCommand};
+use crate::commands::schema::{self, SchemaCommand};
 use crate::commands::topic::args::TopicCommand;
 use crate::commands::transaction::{self, TransactionCommand};
 use crate::commands::user::{self, UserCommand};
@@ -38,14 +39,15 @@ const COMMANDS: [(Effect, &str); 3] = [
          cluster info,cluster paxos,cluster reassignments,group describe,group list,kv get,\
          kv locks,lease describe,lease list,queue describe,queue list,quota list,topic describe,\
          topic list,transaction describe,transaction list,user list,mirror status,backup list,\
-         backup status",
+         backup status,queue peek,schema list,schema show,schema versions,schema diff",
     ),
     (
         Effect::Change,
         "acl allow,cluster config set,cluster config unset,cluster undrain,group config,kv put,\
          kv quota,queue alter,queue create,quota set,topic alter,topic create,topic reassign,\
          user create,mirror alter,mirror check,mirror create,mirror pause,mirror resume,\
-         topic undelete,queue retry,backup create,backup restore",
+         topic undelete,queue undelete,queue retry,queue send,backup create,backup restore,\
+         schema config",
     ),
     (
         Effect::Destructive,
@@ -53,7 +55,8 @@ const COMMANDS: [(Effect, &str); 3] = [
          cluster rebalance,group delete,group offset-delete,group reset,kv delete,lease revoke,\
          queue delete,queue redrive,queue reset,quota delete,topic add-partitions,topic delete,\
          topic trim,transaction abort,user delete,mirror delete,mirror failover,mirror promote,\
-         topic purge,queue purge,queue discard,backup cancel,backup delete",
+         topic purge,queue purge,queue discard,backup cancel,backup delete,backup resume-retention,\
+         schema delete",
     ),
 ];
 
@@ -82,6 +85,8 @@ enum Family {
     #[command(subcommand)]
     Quota(QuotaCommand),
     #[command(subcommand)]
+    Schema(Box<SchemaCommand>),
+    #[command(subcommand)]
     Topic(Box<TopicCommand>),
     #[command(subcommand)]
     Transaction(TransactionCommand),
@@ -103,6 +108,7 @@ impl Family {
             Self::Mirror(command) => mirror::run(*command).boxed_local(),
             Self::Queue(command) => queue::run(command).boxed_local(),
             Self::Quota(command) => quota::run(command).boxed_local(),
+            Self::Schema(command) => schema::run(*command).boxed_local(),
             Self::Topic(command) => topic::run(*command).boxed_local(),
             Self::Transaction(command) => transaction::run(command).boxed_local(),
             Self::User(command) => user::run(command).boxed_local(),
@@ -198,6 +204,11 @@ pub struct Parameter {
 }
 
 impl CommandHelp {
+    /// The names of all allowed commands.
+    pub fn names() -> impl Iterator<Item = &'static str> {
+        COMMANDS.iter().flat_map(|(_, names)| names.split(','))
+    }
+
     /// `None` if there is no such command, or if it is not allowed.
     pub fn of(name: &str) -> Option<CommandHelp> {
         let command = definition(name)?;
@@ -232,7 +243,7 @@ mod tests {
 
     #[test]
     fn every_allowed_command_exists_and_offers_no_path_or_address() {
-        for name in COMMANDS.iter().flat_map(|(_, names)| names.split(',')) {
+        for name in CommandHelp::names() {
             for Parameter { name: flag, .. } in CommandHelp::of(name).expect(name).parameters {
                 let words = ["file", "dir", "tls", "profile", "brokers", "endpoints", "timeout"];
                 assert!(!flag.split('-').any(|it| words.contains(&it)), "{name} --{flag}");
@@ -252,6 +263,25 @@ mod tests {
         {
             let line = CommandLine::new("user create").arg("a").option(flag, "x");
             assert_eq!(error(line), format!("synod user create does not take --{flag} here"));
+        }
+    }
+
+    #[test]
+    fn every_destructive_command_has_a_confirmation_unless_it_can_be_undone() {
+        let reversible = [
+            "acl deny",
+            "backup cancel",
+            "cluster drain",
+            "cluster maintenance",
+            "cluster rebalance",
+            "group reset",
+            "quota delete",
+        ];
+        let destructive = COMMANDS.iter().filter(|(effect, _)| *effect == Effect::Destructive);
+        for name in destructive.flat_map(|(_, names)| names.split(',')) {
+            let parameters = CommandHelp::of(name).expect(name).parameters;
+            let asks = parameters.iter().any(|it| it.name == "yes");
+            assert!(asks || reversible.contains(&name), "{name}");
         }
     }
 

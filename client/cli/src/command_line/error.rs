@@ -18,6 +18,9 @@ pub struct CommandError {
     pub message: String,
     /// What it printed before. For example, `cluster health` prints its problems and then fails.
     pub output: CommandOutput,
+    /// An [unconfirmed](super::CommandLine::unconfirmed) command has changed nothing, and
+    /// `message` describes what it would do.
+    pub needs_confirmation: bool,
 }
 
 /// A class of errors, from which a server can choose a status code.
@@ -93,7 +96,12 @@ impl CommandError {
 
     /// An error without output.
     pub fn new(kind: ErrorKind, message: impl Display) -> Self {
-        Self { kind, message: message.to_string(), output: CommandOutput::default() }
+        Self {
+            kind,
+            message: message.to_string(),
+            output: CommandOutput::default(),
+            needs_confirmation: false,
+        }
     }
 
     pub(super) fn of_failure(failure: Failure) -> Self {

@@ -13,7 +13,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
-use crate::terminal::embedded;
+use crate::terminal::embedded::{self, Embedding};
 use crate::terminal::output::{Captured, capture};
 pub use catalog::{CommandHelp, Effect, Parameter};
 pub use error::{CommandError, ErrorKind};
@@ -43,12 +43,19 @@ pub struct CommandLine {
     args: Vec<String>,
     flags: Vec<(String, Option<String>)>,
     input: String,
+    is_unconfirmed: bool,
 }
 
 impl CommandLine {
     /// `name` is the words after `synod`, such as `cluster config set`.
     pub fn new(name: &str) -> Self {
-        Self { name: name.into(), args: Vec::new(), flags: Vec::new(), input: String::new() }
+        Self {
+            name: name.into(),
+            args: Vec::new(),
+            flags: Vec::new(),
+            input: String::new(),
+            is_unconfirmed: false,
+        }
     }
 
     /// Adds a positional argument.
@@ -76,6 +83,14 @@ impl CommandLine {
     #[must_use]
     pub fn input(mut self, text: &str) -> Self {
         self.input = text.into();
+        self
+    }
+
+    /// Makes the command stop where it would ask on a terminal, with
+    /// [`CommandError::needs_confirmation`].
+    #[must_use]
+    pub fn unconfirmed(mut self) -> Self {
+        self.is_unconfirmed = true;
         self
     }
 
@@ -121,11 +136,11 @@ impl CommandLine {
 
     async fn run_here(&self, admin: Admin) -> Result<CommandOutput, CommandError> {
         let run = embedded::scope(
-            admin,
-            self.input.clone(),
+            Embedding { admin, input: self.input.clone(), is_unconfirmed: self.is_unconfirmed },
             catalog::parse(&self.name, &self.flags, &self.args)?,
         );
-        let (result, Captured { output, errors, report }) = capture(timeout(TIME_LIMIT, run)).await;
+        let (result, Captured { output, errors, report, needs_confirmation }) =
+            capture(timeout(TIME_LIMIT, run)).await;
         let output = CommandOutput { text: output, warnings: errors, report };
         let error = match result {
             Ok(Ok(())) => return Ok(output),
@@ -137,7 +152,7 @@ impl CommandLine {
                 CommandError::new(ErrorKind::Unavailable, message)
             }
         };
-        Err(CommandError { output, ..error })
+        Err(CommandError { output, needs_confirmation, ..error })
     }
 }
 

@@ -11,6 +11,7 @@ use crate::access::admin_args::AdminArgs;
 use crate::commands::user::parse_name;
 use crate::terminal::each::{Outcome, for_each};
 use crate::terminal::output::{Failure, complain, conclude, print, print_table, shown};
+use crate::terminal::prompt;
 
 /// What to do with the access keys of the SQS API.
 #[derive(Debug, Subcommand)]
@@ -41,6 +42,9 @@ pub struct DeleteArgs {
     /// Ids of the keys
     #[arg(required = true, value_name = "ID")]
     ids: Vec<String>,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     admin: AdminArgs,
 }
@@ -85,6 +89,8 @@ async fn list(args: AdminArgs) -> Result<(), Failure> {
 
 async fn delete(args: DeleteArgs) -> Result<(), Failure> {
     let admin = &args.admin.admin().await?;
+    let consequence = format!("This permanently revokes {}.", args.ids.join(", "));
+    prompt::confirm_on_terminal(args.yes, &consequence)?;
     for_each(args.admin.json, "access key", &args.ids, |id| async move {
         admin.key_command(KeyCommand::DeleteAccessKey { id }).await?;
         Ok(Outcome::Deleted)

@@ -141,6 +141,9 @@ impl AddArgs {
     pub(crate) fn rules(&self, permission: Permission) -> Result<Vec<Acl>, String> {
         let principal =
             self.named.principal.as_ref().ok_or("specify the principal that the ACLs apply to")?;
+        if let Some(group) = principal.strip_prefix("Group:") {
+            principal::check_group(group);
+        }
         let user = principal.strip_prefix("User:").map(principal::to_store);
         let principal = user.map_or_else(|| principal.clone(), |name| format!("User:{name}"));
         let mut rules = Vec::new();
@@ -204,12 +207,7 @@ impl DeleteArgs {
             return Err(Failure::failed("no ACL matches exactly; see synod acl list"));
         }
         let listed: String = rules.iter().map(|rule| format!("{rule}\n")).collect();
-        if !self.yes
-            && prompt::is_possible()
-            && !prompt::is_agreed(&format!("{listed}Delete these ACLs?"))?
-        {
-            return Err(Failure::failed("nothing was deleted"));
-        }
+        prompt::confirm_if_possible(self.yes, &format!("{listed}Delete these ACLs?"))?;
         admin.delete_acls(&rules).await?;
         Ok(rules)
     }
@@ -266,8 +264,8 @@ fn parse_principal(text: &str) -> Result<String, &'static str> {
     match text.split_once(':').unwrap_or(("User", text)) {
         (_, "") => Err("the name is empty"),
         (kind, name) if kind.eq_ignore_ascii_case("user") => Ok(format!("User:{name}")),
+        (kind, name) if kind.trim().eq_ignore_ascii_case("group") => Ok(format!("Group:{name}")),
         // Any other colon is part of a name.
-        ("Group", _) => Ok(text.to_owned()),
         _ => Ok(format!("User:{text}")),
     }
 }

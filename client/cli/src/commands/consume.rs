@@ -6,11 +6,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use synod_client_core::admin::Admin;
 use synod_client_core::cluster::{self, TopicPartition};
 use synod_client_core::consumer::{
     self, Consumer, ConsumerConfig, ConsumerRecord, GroupConfig, OffsetReset, Start,
 };
 use synod_client_core::{Cluster, Error};
+use synod_wire::ErrorCode;
 
 use crate::access::Access;
 use crate::access::connect::Connect;
@@ -108,14 +110,17 @@ pub struct ConsumeArgs {
     /// Print null keys and values as NULL
     #[arg(short = 'Z', long)]
     pub null: bool,
-    /// Decode Avro, Protobuf and JSON Schema records to JSON through this Confluent-compatible
-    /// schema registry: http://HOST:PORT, or https://USER:PASSWORD@HOST
+    /// Decode Avro, Protobuf and JSON Schema records to JSON with the cluster's schema registry
+    #[arg(long)]
+    pub decode: bool,
+    /// Decode them through this other, Confluent-compatible schema registry:
+    /// http://HOST:PORT, or https://USER:PASSWORD@HOST
     #[arg(long, value_name = "URL")]
     pub schema_registry: Option<String>,
     /// Read the schema registry's password from this file; its URL is then https://USER@HOST
     #[arg(long, value_name = "FILE", requires = "schema_registry")]
     pub schema_registry_password_file: Option<PathBuf>,
-    /// Decode keys in this way; auto uses the schema registry, if there is one
+    /// Decode keys in this way; auto uses the schema registry with --decode or --schema-registry
     #[arg(long, value_enum, value_name = "DECODER", default_value = "auto")]
     pub key_decoder: Decoder,
     /// Decode values in this way
@@ -171,6 +176,7 @@ pub(crate) async fn run(args: ConsumeArgs) -> Result<(), Failure> {
     let mut names: Vec<String> = first.chain(&args.more_topics).cloned().collect();
     let patterns = args.regex.then(|| Patterns::new(&names)).transpose()?;
     let cluster = args.access.cluster(&args.connect).await?;
+    printer.connect(&args, &cluster)?;
     if let Some(patterns) = &patterns {
         names = patterns.some_matches(&cluster).await?;
     }
@@ -191,6 +197,8 @@ pub(crate) async fn run(args: ConsumeArgs) -> Result<(), Failure> {
         .isolation(isolation)
         .offset_reset(OffsetReset::Fail)
         .retry_timeout(Some(args.connect.timeout));
+    let is_from_beginning = start == Start::Beginning && args.group.is_none();
+    let unread = partitions.iter().filter(|_| is_from_beginning).cloned().collect();
     let mut consumer = match &args.group {
         None => {
             let mut consumer = Consumer::new(cluster, config)?;
@@ -213,7 +221,7 @@ pub(crate) async fn run(args: ConsumeArgs) -> Result<(), Failure> {
     };
     let mut unprinted = Vec::new();
     let result = tokio::select! {
-        result = consume(&mut consumer, &mut unprinted, &mut printer, &until) => result,
+        result = consume(&mut consumer, &mut unprinted, &mut printer, &until, unread) => result,
         () = stop::asked() => Ok(()),
     };
     step_back(&mut consumer, &unprinted).await?;
@@ -292,17 +300,30 @@ impl Until {
 }
 
 /// After an error or an interruption, `unprinted` has the records that were polled but not printed.
+/// The `unread` partitions start at their beginning, wherever that is by their first fetch.
 async fn consume(
     consumer: &mut Consumer,
     unprinted: &mut Vec<ConsumerRecord>,
     printer: &mut Printer,
     until: &Until,
+    mut unread: BTreeSet<TopicPartition>,
 ) -> Result<(), Failure> {
     let mut out = BufWriter::with_capacity(256 << 10, io::stdout().lock());
     let mut progress = Progress::new("records", until.total(consumer));
     let mut count = 0;
     while !until.is_reached(consumer, count) {
-        let mut records = consumer.poll(POLL_WAIT).await?;
+        let mut records = match consumer.poll(POLL_WAIT).await {
+            Err(error) if error.code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE) => {
+                if !follow_beginnings(consumer, &unread).await? {
+                    return Err(error.into());
+                }
+                continue;
+            }
+            polled => polled?,
+        };
+        for run in records.chunk_by(|a, b| a.partition == b.partition && a.topic == b.topic) {
+            unread.remove(&TopicPartition::new(run[0].topic.clone(), run[0].partition));
+        }
         // A member prints what came after the end too: it is about to be committed.
         records.retain(|record| consumer.is_member() || !until.is_past(record));
         records.truncate(usize::try_from(until.count - count).unwrap_or(usize::MAX));
@@ -312,6 +333,20 @@ async fn consume(
         progress.show(count);
     }
     Ok(())
+}
+
+/// Returns whether retention has moved the beginning of any of these partitions.
+async fn follow_beginnings(
+    consumer: &mut Consumer,
+    partitions: &BTreeSet<TopicPartition>,
+) -> Result<bool, Error> {
+    let mut has_moved = false;
+    for partition in partitions {
+        let before = consumer.position(partition)?;
+        consumer.seek(partition, Start::Beginning).await?;
+        has_moved |= consumer.position(partition)? > before;
+    }
+    Ok(has_moved)
 }
 
 /// What could not be printed is not committed.
@@ -401,9 +436,23 @@ impl Printer {
         let open = |url| Registry::new(&Registry::url_with_password(url, file)?);
         let registry = args.schema_registry.as_deref().map(open).transpose();
         let registry = registry.map_err(Failure::Usage)?.map(Into::into);
-        let decoding = Decoding::new(registry, [args.key_decoder, args.value_decoder])
-            .map_err(Failure::usage)?;
+        let decoders = if uses_built_in_registry(args) {
+            [Decoder::Raw; 2]
+        } else {
+            [args.key_decoder, args.value_decoder]
+        };
+        let decoding = Decoding::new(registry, decoders).map_err(Failure::usage)?;
         Ok(Self { style: Style::new(args)?, decoding, has_warned: false })
+    }
+
+    fn connect(&mut self, args: &ConsumeArgs, cluster: &Cluster) -> Result<(), Failure> {
+        if uses_built_in_registry(args) {
+            let registry = Registry::built_in(Admin::new(cluster.clone()), false);
+            let decoding =
+                Decoding::new(Some(registry.into()), [args.key_decoder, args.value_decoder]);
+            self.decoding = decoding.map_err(Failure::usage)?;
+        }
+        Ok(())
     }
 
     async fn write_all(
@@ -430,6 +479,11 @@ impl Printer {
         }
         Ok(out.flush()?)
     }
+}
+
+fn uses_built_in_registry(args: &ConsumeArgs) -> bool {
+    args.schema_registry.is_none()
+        && (args.decode || [args.key_decoder, args.value_decoder].contains(&Decoder::Schema))
 }
 
 impl Style {

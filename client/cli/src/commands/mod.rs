@@ -16,6 +16,7 @@ pub(crate) mod profile;
 pub(crate) mod queue;
 pub(crate) mod quota;
 pub(crate) mod reassignments;
+pub(crate) mod schema;
 pub(crate) mod topic;
 pub(crate) mod transaction;
 pub(crate) mod user;

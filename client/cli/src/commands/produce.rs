@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use clap::Args;
 use futures_util::FutureExt;
+use synod_client_core::admin::Admin;
 use synod_client_core::producer::{Acks, Delivery, Producer, ProducerConfig, Receipt};
 use synod_wire::schedule::SCHEDULE_ID;
 use tokio::sync::mpsc;
@@ -19,7 +20,8 @@ use crate::arguments::topic_names::{suggestion, warn_if_mistyped};
 use crate::records::format::unescape;
 use crate::records::input::{Cut, Input, MAX_RECORD_SIZE, Piece};
 use crate::records::json::{self, Given};
-use crate::records::shape::{Form, Shape};
+use crate::records::shape::{Form, Shape, parse_header};
+use crate::registry::{EncodeOptions, Encoding};
 use crate::terminal::output::Failure;
 use crate::terminal::progress::Progress;
 use crate::terminal::stop;
@@ -91,6 +93,9 @@ pub struct ProduceArgs {
     pub schedule: ScheduleArgs,
     #[allow(missing_docs)]
     #[command(flatten)]
+    pub schemas: EncodeOptions,
+    #[allow(missing_docs)]
+    #[command(flatten)]
     pub access: Access,
     #[allow(missing_docs)]
     #[command(flatten)]
@@ -106,9 +111,14 @@ pub(crate) async fn run(args: ProduceArgs) -> Result<(), Failure> {
     let topic = args.topic.as_deref().or(args.topic_option.as_deref()).unwrap_or_default();
     warn_if_mistyped(&cluster, topic).await;
     shape.topic = args.schedule.topic(&cluster, topic).await?.into();
+    shape.encoding = Encoding::new(Admin::new(cluster.clone()), topic, &args.schemas)
+        .await
+        .map_err(Failure::Failed)?;
     let producer = Producer::new(cluster.clone(), config)?;
     if args.schedule.cancel {
-        let (receipt, matched) = producer.write_scheduled(shape.build(Given::default())).await?;
+        let (receipt, matched) = producer
+            .write_scheduled(shape.build(shape.encoded(Given::default()).map_err(Failure::Failed)?))
+            .await?;
         args.schedule.report(matched);
         return Ok(Sent { matched, ..Sent::new(args.json) }.tell(&receipt)?);
     }
@@ -352,10 +362,6 @@ fn shape(args: &ProduceArgs) -> Result<Shape, Failure> {
     if key_delimiter.as_ref().is_some_and(Vec::is_empty) {
         return Err(Failure::usage("the key delimiter must not be empty"));
     }
-    let header = |text: &String| match text.split_once('=') {
-        Some((name, value)) => (name.to_owned(), Some(Bytes::from(value.to_owned()))),
-        None => (text.clone(), None),
-    };
     let may_be_json = args.json && args.delimiter == LINE_END && key_delimiter.is_none();
     Ok(Shape {
         form: (!may_be_json).then_some(Form::Plain),
@@ -363,8 +369,14 @@ fn shape(args: &ProduceArgs) -> Result<Shape, Failure> {
         partition: args.partition,
         key: args.key.clone().map(Bytes::from),
         key_delimiter,
-        headers: args.header.iter().map(header).chain(args.schedule.headers()).collect(),
+        headers: args
+            .header
+            .iter()
+            .map(|it| parse_header(it))
+            .chain(args.schedule.headers())
+            .collect(),
         empty_is_null: args.null,
+        encoding: Encoding::default(),
     })
 }
 

@@ -12,6 +12,7 @@ use crate::access::admin_args::AdminArgs;
 use crate::arguments::topic_names;
 use crate::reports::{HangingSummary, TransactionSummary};
 use crate::terminal::output::{Failure, all_well, print, print_table, shown};
+use crate::terminal::prompt;
 
 /// What to do with transactions.
 #[derive(Debug, Subcommand)]
@@ -60,6 +61,9 @@ pub struct AbortArgs {
     /// Partition with hanging transactions
     #[arg(short, long, requires = "topic")]
     pub partition: Option<i32>,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
 }
@@ -200,6 +204,10 @@ struct Aborted {
 
 async fn abort(args: AbortArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
+    prompt::confirm_on_terminal(
+        args.yes,
+        "The records of an aborted transaction can never be committed.",
+    )?;
     if let (Some(topic), Some(partition)) = (args.topic, args.partition) {
         topic_names::find(admin.cluster(), &topic).await?;
         let partition = TopicPartition::new(topic, partition);

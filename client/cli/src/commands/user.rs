@@ -15,6 +15,7 @@ use synod_wire::security::{Escaped, ScramCredential, ScramMechanism};
 use crate::access::admin_args::AdminArgs;
 use crate::access::settings::{Source, secret};
 use crate::files::atomic_file::replace_file;
+use crate::files::owner::create_files_as_broker;
 use crate::reports::{Credential, ListedUser};
 use crate::terminal::each::{Outcome, for_each};
 use crate::terminal::output::{Failure, complain, print, print_table};
@@ -82,7 +83,7 @@ pub struct DeleteArgs {
     /// Succeed if a user does not exist
     #[arg(long)]
     if_exists: bool,
-    /// Delete the last super user without asking, even on a terminal
+    /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
@@ -132,10 +133,7 @@ async fn create(args: CreateArgs) -> Result<(), Failure> {
 /// Warns, and on a terminal asks whether to go on.
 fn confirm(warning: &str, is_agreed: bool) -> Result<(), Failure> {
     complain(&format!("warning: {warning}"));
-    match is_agreed || !prompt::is_possible() || prompt::is_agreed("Continue?")? {
-        true => Ok(()),
-        false => Err(Failure::failed("nothing was changed")),
-    }
+    prompt::confirm_if_possible(is_agreed, "This cannot be undone.")
 }
 
 fn new_password(args: &CreateArgs) -> Result<String, String> {
@@ -170,7 +168,14 @@ fn leave(dir: &Path, name: &str, password: &str, iterations: u32) -> io::Result<
         users.push((name.to_owned(), scram::credential(mechanism, &salted, &salt, iterations)));
     }
     let lines: String = users.iter().map(|user| format!("{}\n", json!(user))).collect();
-    replace_file(&path, lines.as_bytes(), 0o600)
+    // On a thread of its own, so that the caller keeps its user id.
+    std::thread::scope(|scope| {
+        let writer = std::thread::Builder::new().spawn_scoped(scope, || {
+            create_files_as_broker(dir);
+            replace_file(&path, lines.as_bytes(), 0o600)
+        })?;
+        writer.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
 }
 
 async fn list(args: AdminArgs) -> Result<(), Failure> {
@@ -194,6 +199,9 @@ async fn delete(args: DeleteArgs) -> Result<(), Failure> {
         let remedy =
             "to regain access, run synod user create NAME --data-dir DIR and restart that broker";
         confirm(&format!("this deletes the last {last} with a password; {remedy}"), args.yes)?;
+    } else {
+        let consequence = format!("This deletes the credentials of {}.", args.names.join(", "));
+        prompt::confirm_on_terminal(args.yes, &consequence)?;
     }
     let delete = |name: String| async move {
         match admin.delete_user(&name).await {

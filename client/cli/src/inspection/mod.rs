@@ -3,6 +3,7 @@
 pub(crate) mod deadline;
 pub(crate) mod each_broker;
 pub(crate) mod features;
+pub(crate) mod losses;
 pub(crate) mod retention;
 pub(crate) mod sizes;
 pub(crate) mod survey;

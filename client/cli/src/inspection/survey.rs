@@ -185,6 +185,22 @@ impl Survey {
         }
     }
 
+    /// Also counts the brokers that are down, if the cluster reports them.
+    pub(crate) fn broker_count(&self) -> usize {
+        self.brokers.len()
+    }
+
+    /// The brokers that have responded.
+    pub(crate) fn responding(&self) -> impl Iterator<Item = i32> {
+        let ids = self.cluster.brokers.iter().map(|it| it.id).filter(|id| !self.is_gone(*id));
+        ids.filter(|id| self.brokers.get(id).is_some_and(|it| it.answer.is_ok()))
+    }
+
+    /// Whether the brokers are Synod's, and the user may describe the cluster.
+    pub(crate) fn has_details(&self) -> bool {
+        self.brokers.values().any(|it| matches!(it.answer, Ok(Some(_))))
+    }
+
     /// All that is wrong, the gravest first.
     pub(crate) fn problems(&self) -> Vec<Problem> {
         let gone = self.gone();
@@ -271,10 +287,13 @@ impl Survey {
         })
     }
 
-    /// Brokers that are there, and report that they serve stale metadata or do not vote yet.
+    /// Brokers that are there, and report stale metadata, a missing vote or a missing store.
     fn metadata_faults(&self) -> impl Iterator<Item = Problem> {
         self.brokers.iter().filter(|(_, it)| !it.lost).filter_map(|(id, broker)| {
-            Some(Problem::of(*id, "metadata", broker.metadata_fault?.to_string()))
+            let fault = broker.metadata_fault?;
+            let check =
+                if fault == MetadataFault::NoObjectStore { "object-store" } else { "metadata" };
+            Some(Problem::of(*id, check, fault.to_string()))
         })
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clap::ValueEnum;
 use synod_client_core::consumer::ConsumerRecord;
-use synod_schemas::split;
+use synod_schemas::{KEY_HEADER, VALUE_HEADER, split_with_header};
 
 use super::{DecodeError, Decoded, Registry};
 
@@ -39,6 +39,19 @@ impl Part {
     /// This part of a record.
     pub fn of(self, record: &ConsumerRecord) -> Option<&Bytes> {
         [&record.key, &record.value][self as usize].as_ref()
+    }
+
+    /// The name of the header that may name its schema.
+    pub fn header_name(self) -> &'static str {
+        [KEY_HEADER, VALUE_HEADER][self as usize]
+    }
+
+    fn header(self, record: &ConsumerRecord) -> Option<&[u8]> {
+        record.headers.iter().rfind(|(name, _)| &**name == self.header_name())?.1.as_deref()
+    }
+
+    fn names_schema(self, record: &ConsumerRecord) -> bool {
+        self.of(record).is_some_and(|bytes| split_with_header(self.header(record), bytes).is_some())
     }
 }
 
@@ -75,8 +88,7 @@ impl Decoding {
         [Part::Key, Part::Value].into_iter().any(|part| match self.decoders[part as usize] {
             Decoder::Raw => false,
             Decoder::Auto => {
-                self.registry.is_some()
-                    && records.iter().flat_map(|it| part.of(it)).any(|it| split(it).is_some())
+                self.registry.is_some() && records.iter().any(|record| part.names_schema(record))
             }
             _ => true,
         })
@@ -89,6 +101,7 @@ impl Decoding {
         part: Part,
     ) -> Option<Result<Decoded, DecodeError>> {
         let (bytes, registry) = (part.of(record)?, self.registry.as_ref());
+        let header = part.header(record);
         let invalid = |what: &str| {
             DecodeError::Invalid(format!(
                 "the {} of {} bytes is not {what}",
@@ -98,15 +111,17 @@ impl Decoding {
         };
         let (format, text) = match self.decoders[part as usize] {
             Decoder::Raw => return None,
+            Decoder::Auto if !part.names_schema(record) => return None,
             Decoder::Auto => {
-                split(bytes)?;
                 let subject = || format!("{}-{}", record.topic, part.name());
-                let is_integer = bytes.len() == 8 && registry?.is_integer(subject(), bytes).await;
-                return registry.filter(|_| !is_integer)?.decode(bytes).await;
+                let is_integer = bytes.len() == 8
+                    && header.is_none()
+                    && registry?.is_integer(subject(), bytes).await;
+                return registry.filter(|_| !is_integer)?.decode(header, bytes).await;
             }
             Decoder::Schema => {
                 return registry?
-                    .decode(bytes)
+                    .decode(header, bytes)
                     .await
                     .or_else(|| Some(Err(invalid("framed with a schema id"))));
             }

@@ -72,7 +72,12 @@ pub(crate) fn write_receipt(
 
 /// Prints a record and a line end.
 pub(crate) fn write_record(out: &mut impl Write, record: &ConsumerRecord) -> io::Result<()> {
-    let line = Line {
+    serde_json::to_writer(&mut *out, &serializable(record))?;
+    out.write_all(b"\n")
+}
+
+pub(crate) fn serializable(record: &ConsumerRecord) -> impl Serialize {
+    Line {
         topic: &record.topic,
         partition: record.partition,
         offset: record.offset,
@@ -80,9 +85,7 @@ pub(crate) fn write_record(out: &mut impl Write, record: &ConsumerRecord) -> io:
         headers: header_list(record),
         key: record.key.as_deref().map(Content),
         value: record.value.as_deref().map(Content),
-    };
-    serde_json::to_writer(&mut *out, &line)?;
-    out.write_all(b"\n")
+    }
 }
 
 /// The headers of a record, as [`write_record`] prints them.

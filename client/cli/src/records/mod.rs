@@ -10,7 +10,6 @@ pub(crate) mod input;
 pub(crate) mod json;
 mod json_path;
 mod json_text;
-mod registry;
 pub(crate) mod shape;
 
 use std::io;
@@ -19,11 +18,11 @@ pub use body::{BodyFormat, parse_body};
 pub use decoding::{Decoder, Decoding, Part};
 pub use filter::Filter;
 pub use json_text::{indent, tokens};
-pub use registry::{DecodeError, Decoded, Registry};
 use synod_client_core::consumer::{ConsumerRecord, Start};
 use synod_client_core::producer::Receipt;
 
 use crate::arguments::offset_argument;
+pub use crate::registry::{DecodeError, Decoded, Encoding, Registry};
 
 /// Parses a position as `consume --offset` takes it.
 ///

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use synod_client_core::producer::ProducerRecord;
 
 use super::json::{self, Given};
+use super::{Encoding, Part};
 
 /// What a piece of the input holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,11 +30,16 @@ pub(crate) struct Shape {
     pub(crate) key_delimiter: Option<Vec<u8>>,
     pub(crate) headers: Vec<(String, Option<Bytes>)>,
     pub(crate) empty_is_null: bool,
+    pub(crate) encoding: Encoding,
 }
 
 impl Shape {
     /// `None`: an empty line between records in JSON.
     pub(crate) fn record(&mut self, piece: Bytes) -> Result<Option<ProducerRecord>, String> {
+        if self.encoding.covers(Part::Value) && !self.empty_is_null && piece.trim_ascii().is_empty()
+        {
+            return Ok(None);
+        }
         let form = match self.form {
             Some(form) => form,
             None if json::is_record(&piece)? => Form::Json,
@@ -49,7 +55,25 @@ impl Shape {
             Form::Json if piece.trim_ascii().is_empty() => return Ok(None),
             Form::Json => json::parse_record(&piece)?,
         };
-        Ok(Some(self.build(given)))
+        Ok(Some(self.build(self.encoded(given)?)))
+    }
+
+    /// A header that names the schema of the old bytes would win over the new prefix.
+    pub(crate) fn encoded(&self, mut given: Given) -> Result<Given, String> {
+        for part in [Part::Key, Part::Value].into_iter().filter(|part| self.encoding.covers(*part))
+        {
+            let (slot, default) = match part {
+                Part::Key => (&mut given.key, self.key.clone()),
+                Part::Value => (&mut given.value, None),
+            };
+            *slot = slot
+                .take()
+                .or(default)
+                .map(|bytes| self.encoding.encode(part, bytes))
+                .transpose()?;
+            given.headers.retain(|(name, _)| name != part.header_name());
+        }
+        Ok(given)
     }
 
     pub(crate) fn build(&self, given: Given) -> ProducerRecord {
@@ -86,6 +110,14 @@ impl Shape {
         let is_given = |bytes: &Bytes| !(self.empty_is_null && bytes.is_empty());
         let (key, value) = (key.filter(is_given), Some(value).filter(is_given));
         Given { key, value, ..Given::default() }
+    }
+}
+
+/// `NAME=VALUE`, or only the name of a header whose value is null.
+pub(crate) fn parse_header(text: &str) -> (String, Option<Bytes>) {
+    match text.split_once('=') {
+        Some((name, value)) => (name.to_owned(), Some(Bytes::from(value.to_owned()))),
+        None => (text.to_owned(), None),
     }
 }
 

@@ -6,17 +6,28 @@ use std::io::{self, Read};
 use synod_client_core::admin::Admin;
 
 tokio::task_local! {
-    static EMBEDDED: (Admin, String);
+    static EMBEDDED: Embedding;
 }
 
-/// Runs `command` on this connection, with `input` in place of standard input.
-pub(crate) async fn scope<T>(admin: Admin, input: String, command: impl Future<Output = T>) -> T {
-    EMBEDDED.scope((admin, input), command).await
+pub(crate) struct Embedding {
+    pub(crate) admin: Admin,
+    /// In place of standard input.
+    pub(crate) input: String,
+    /// Whether the command stops at a confirmation, which the server then asks for.
+    pub(crate) is_unconfirmed: bool,
+}
+
+pub(crate) async fn scope<T>(embedding: Embedding, command: impl Future<Output = T>) -> T {
+    EMBEDDED.scope(embedding, command).await
+}
+
+pub(crate) fn is_unconfirmed() -> bool {
+    EMBEDDED.try_with(|it| it.is_unconfirmed).unwrap_or(false)
 }
 
 /// The connection of the running command, if it is embedded.
 pub(crate) fn admin() -> Option<Admin> {
-    EMBEDDED.try_with(|(admin, _)| admin.clone()).ok()
+    EMBEDDED.try_with(|it| it.admin.clone()).ok()
 }
 
 pub(crate) fn is_active() -> bool {
@@ -26,8 +37,7 @@ pub(crate) fn is_active() -> bool {
 /// At most `limit` bytes of the running command's input.
 pub(crate) fn read_input(limit: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    let given =
-        EMBEDDED.try_with(|(_, input)| input.as_bytes().take(limit).read_to_end(&mut bytes));
+    let given = EMBEDDED.try_with(|it| it.input.as_bytes().take(limit).read_to_end(&mut bytes));
     given.unwrap_or_else(|_| io::stdin().take(limit).read_to_end(&mut bytes))?;
     Ok(bytes)
 }

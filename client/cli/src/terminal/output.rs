@@ -22,6 +22,7 @@ pub(crate) struct Captured {
     pub(crate) output: String,
     pub(crate) errors: Vec<String>,
     pub(crate) report: Option<Report>,
+    pub(crate) needs_confirmation: bool,
 }
 
 /// The typed result of a command.
@@ -30,6 +31,12 @@ pub(crate) type Report = Arc<dyn Any + Send + Sync>;
 /// Passes a command's result to the caller of [`capture`], if there is one.
 pub(crate) fn publish(report: impl Any + Send + Sync) {
     let _ = CAPTURED.try_with(|it| it.borrow_mut().report = Some(Arc::new(report)));
+}
+
+/// The failure with which a command passes its question to the caller of [`capture`].
+pub(super) fn request_confirmation(consequence: &str) -> Failure {
+    let _ = CAPTURED.try_with(|it| it.borrow_mut().needs_confirmation = true);
+    Failure::failed(consequence)
 }
 
 /// Runs a command and returns its output instead of printing it.

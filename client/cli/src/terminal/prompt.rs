@@ -1,20 +1,47 @@
-//! Interactive terminal prompts.
+//! Passwords, and the confirmation of everything that cannot be undone.
+//!
+//! All confirmations end in [`confirm`], which asks on the terminal or passes the question to the
+//! console. Its variants differ only in what they take for a script.
 
 use std::io::{self, BufRead, IsTerminal, Write};
 
+use clap::Args;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
+use synod_wire::security::Escaped;
 
-use super::output::Failure;
+use super::embedded;
+use super::output::{Failure, request_confirmation};
+
+/// Adds `--yes` to arguments that a command shares with harmless ones.
+#[derive(Debug, Args)]
+pub struct Confirmable<T: Args> {
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub(crate) yes: bool,
+    #[command(flatten)]
+    pub(crate) args: T,
+}
+
+/// Keeps the released fields of the arguments accessible.
+impl<T: Args> std::ops::Deref for Confirmable<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.args
+    }
+}
 
 /// Whether there is anybody to ask.
 pub(crate) fn is_possible() -> bool {
-    !super::embedded::is_active() && io::stdin().is_terminal()
+    !embedded::is_active() && io::stdin().is_terminal()
 }
 
 /// Asks; anything but yes is no.
-pub(crate) fn is_agreed(question: &str) -> Result<bool, Failure> {
+fn is_agreed(question: &str) -> Result<bool, Failure> {
     let mut stderr = io::stderr();
-    write!(stderr, "{question} [y/N] ")?;
+    let lines = Vec::from_iter(question.lines().map(|it| Escaped(it).to_string()));
+    let ending = if question.ends_with('?') { "" } else { " Continue?" };
+    write!(stderr, "{}{ending} [y/N] ", lines.join("\n"))?;
     stderr.flush()?;
     let mut answer = String::new();
     io::stdin().lock().read_line(&mut answer)?;
@@ -43,13 +70,34 @@ fn unseen(question: &str) -> io::Result<String> {
     read.map(|_| line)
 }
 
-/// Asks the user unless the command line has `--yes`, or the caller has asked.
+/// Whether a user would see a question: on a terminal, or in the console.
+pub(crate) fn is_watched() -> bool {
+    embedded::is_unconfirmed() || (is_possible() && io::stderr().is_terminal())
+}
+
+/// Asks a user who sees the question. A script proceeds without `--yes`.
+///
+/// `consequence` is one or more full sentences that say what cannot be undone.
+pub(crate) fn confirm_on_terminal(is_confirmed: bool, consequence: &str) -> Result<(), Failure> {
+    confirm(is_confirmed || !is_watched(), consequence)
+}
+
+/// As [`confirm_on_terminal`], but also asks if only the input is a terminal.
+pub(crate) fn confirm_if_possible(is_confirmed: bool, consequence: &str) -> Result<(), Failure> {
+    confirm(is_confirmed || !(is_watched() || is_possible()), consequence)
+}
+
+/// As [`confirm_if_possible`], but a script must pass `--yes`.
 pub(crate) fn confirm(is_confirmed: bool, consequence: &str) -> Result<(), Failure> {
-    if is_confirmed || super::embedded::is_active() {
+    if is_confirmed {
+        Ok(())
+    } else if embedded::is_unconfirmed() {
+        Err(request_confirmation(consequence))
+    } else if embedded::is_active() {
         Ok(())
     } else if !is_possible() {
         Err(Failure::usage(format!("{consequence} Pass --yes to do that.")))
-    } else if is_agreed(&format!("{consequence} Continue?"))? {
+    } else if is_agreed(consequence)? {
         Ok(())
     } else {
         Err(Failure::failed("nothing was changed"))

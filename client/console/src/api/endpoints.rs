@@ -61,6 +61,7 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     endpoint("PUT", "/queues/{queue}", "queue create", "[Config]"),
     endpoint("PATCH", "/queues/{queue}", "queue alter", "[Config]"),
     endpoint("DELETE", "/queues/{queue}", "queue delete", "[Outcome]"),
+    endpoint("POST", "/queues/{queue}/undelete", "queue undelete", "[Outcome]"),
     endpoint("POST", "/queues/{queue}/reset", "queue reset", "[ResetOffset]"),
     endpoint("POST", "/queues/{queue}/redrive", "queue redrive", "Redrive"),
     endpoint("POST", "/queues/{queue}/retry", "queue retry", "Redrive"),
@@ -78,6 +79,13 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     endpoint("POST", "/mirrors/{mirror}/resume", "mirror resume", "Outcome"),
     endpoint("POST", "/mirrors/{mirror}/promote", "mirror promote", "Mirror"),
     endpoint("POST", "/mirrors/{mirror}/failover", "mirror failover", "Mirror"),
+    endpoint("GET", "/backups", "backup list", "[Backup]").without(&["store"]),
+    endpoint("GET", "/backups/status", "backup status", "BackupStatus"),
+    endpoint("PUT", "/backups/{backup}", "backup create", "BackupJob"),
+    endpoint("DELETE", "/backups/{backup}", "backup delete", "[Outcome]"),
+    endpoint("POST", "/backups/{backup}/restore", "backup restore", "BackupJob"),
+    endpoint("POST", "/backups/cancel", "backup cancel", "BackupJob"),
+    endpoint("POST", "/backups/resume-retention", "backup resume-retention", "ResumedRetention"),
     endpoint("GET", "/users", "user list", "[User]"),
     endpoint("PUT", "/users/{user}", "user create", "CreatedUser"),
     endpoint("DELETE", "/users/{user}", "user delete", "[Outcome]"),
@@ -140,4 +148,34 @@ impl Endpoint {
 /// The name of a parameter in a query or a body, spelled like the keys of the responses.
 pub(crate) fn field_name(parameter: &Parameter) -> String {
     parameter.name.replace('-', "_")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The commands that the console runs and the API does not, each with the reason.
+    const WITHOUT_ENDPOINT: [(&str, &str); 10] = [
+        ("kv quota", "quotas are keys of the store, which /keys reads and writes"),
+        ("mirror check", "PUT /mirrors/{mirror} makes the same checks"),
+        ("queue peek", "GET /topics/{topic}/records reads jobs without locking them"),
+        ("queue send", "POST /queues/{queue}/send takes a body of any type"),
+        ("schema config", REGISTRY),
+        ("schema delete", REGISTRY),
+        ("schema diff", REGISTRY),
+        ("schema list", REGISTRY),
+        ("schema show", REGISTRY),
+        ("schema versions", REGISTRY),
+    ];
+
+    const REGISTRY: &str = "the schema registry has a REST API of its own";
+
+    #[test]
+    fn every_command_has_an_endpoint_or_a_reason() {
+        let has_endpoint = |name: &&str| ENDPOINTS.iter().any(|endpoint| endpoint.command == *name);
+        let mut others = Vec::from_iter(CommandHelp::names().filter(|name| !has_endpoint(name)));
+        others.sort_unstable();
+        assert_eq!(others, WITHOUT_ENDPOINT.map(|(name, _)| name));
+        assert!(ENDPOINTS.iter().all(|endpoint| CommandHelp::of(endpoint.command).is_some()));
+    }
 }

@@ -193,11 +193,12 @@ pub(crate) async fn receive(request: Request) -> Result<Response, Problem> {
         lock_ms: fields.ms("lock", MAX_LOCK_MS)?,
         wait_ms: fields.ms("wait", MAX_WAIT_MS)?.unwrap_or(0),
         attempt_id: None,
+        takes_runs: false,
     };
     let (jobs, queue) = fields.open(&request)?;
     let received = jobs.receive(&queue, options).await?;
     if request.client()?.is_revoked(request.settings()) {
-        let release = |job: Job| (job.receipt, Outcome::Release { delay_ms: Some(0), error: None });
+        let release = |job: Job| (job.receipt, Outcome::Unused);
         jobs.settle(&queue, received.into_iter().map(release).collect()).await?;
         return Err(Problem::new(401, "the session has ended or the password has changed"));
     }

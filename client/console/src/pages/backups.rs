@@ -33,6 +33,13 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
             ("Interval", duration(status.interval_ms.and_then(signed))),
             ("Tiered data", html! { (format::bytes(tiered_size)) }),
         ]))
+        @if status.paused_retention.is_some() {
+            (ui::notice(Tone::Warning, html! {
+                "Retention is paused since the restore, so the disks fill up. "
+                (ui::button(&request, link("backup-resume-retention", &[]), "Resume retention", Tone::Bad))
+            }))
+        }
+        @for problem in &status.problems { (ui::notice(Tone::Bad, html! { (ui::text(problem)) })) }
         @if let Some(job) = status.jobs.first() { (latest_job(&request, job)) }
         @match &listed {
             Ok(listed) => (backups(&request, &listed.report, &status.cluster_id)),
@@ -91,9 +98,11 @@ fn backups(request: &Request, all: &[BackupInfo], own_cluster: &str) -> Markup {
         let delete = link("backup-delete", &[("name", &format!("{}@{}", it.name, it.cluster_id))]);
         vec![
             Cell::text(&it.name),
-            match it.problem {
-                Some(_) => Cell::badge(Tone::Bad, "Corrupt"),
-                None => Cell::text(format::time(it.time_ms)),
+            Cell::text(if it.time_ms > 0 { format::time(it.time_ms) } else { String::new() }),
+            match (&it.problem, &it.lacks) {
+                (Some(_), _) => Cell::badge(Tone::Bad, "Corrupt"),
+                (None, Some(_)) => Cell::badge(Tone::Warning, "Partial"),
+                (None, None) => Cell::badge(Tone::Good, "Complete"),
             },
             Cell::text(if it.cluster_id == own_cluster { "This cluster" } else { &it.cluster_id }),
             Cell::number(signed(it.topics)),
@@ -102,7 +111,7 @@ fn backups(request: &Request, all: &[BackupInfo], own_cluster: &str) -> Markup {
         ]
     });
     let empty = ui::empty("No backups", ui::example(request, "synod backup create first --wait"));
-    Table::new(request, &["Backup", "Time", "Cluster", "#Topics", "#Size", ""])
+    Table::new(request, &["Backup", "Time", "State", "Cluster", "#Topics", "#Size", ""])
         .empty(empty)
         .rows(rows.collect())
 }
@@ -130,5 +139,16 @@ pub(crate) async fn delete(request: Request) -> Result<Response, Problem> {
     let line = CommandLine::new("backup delete").arg(request.params().required("name")?);
     let action = Action::new("Delete backup", line)
         .destructive("The backup can no longer be restored. The other backups stay complete.");
+    action.run(&request, link("backups", &[])).await
+}
+
+pub(crate) async fn resume_retention(request: Request) -> Result<Response, Problem> {
+    let line = CommandLine::new("backup resume-retention");
+    let mut action = Action::new("Resume retention", line.clone())
+        .destructive("Retention deletes the records that have expired, for good.");
+    if !Action::is_confirmed(&request) {
+        let warnings = request.run(&line.flag("dry-run")).await?.warnings;
+        action = action.preview(html! { @for line in &warnings { p { (ui::text(line)) } } });
+    }
     action.run(&request, link("backups", &[])).await
 }

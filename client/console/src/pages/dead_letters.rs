@@ -8,7 +8,7 @@ use synod_client::cli::{CommandLine, PendingLetters};
 use synod_client::consumer::ConsumerRecord;
 
 use super::newest::{self, excerpt, header, record_link, text_header};
-use super::queues::{self, DEAD_LETTER_TOPIC};
+use super::queues::{self, DEAD_LETTER_TOPIC, Tab};
 use super::view::{View, count, equivalent, signed};
 use crate::action::Action;
 use crate::request::{Request, link};
@@ -25,7 +25,9 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
             p { "Records that fail for the last time are counted and skipped. To keep them:" }
             (ui::command(&request.shown(&alter)))
         };
-        return Ok(queues::page(id, true, ui::empty("No dead-letter topic", advice)).into());
+        return Ok(
+            queues::page(id, Tab::DeadLetters, ui::empty("No dead-letter topic", advice)).into()
+        );
     };
     // A user who may not see the progress of redrives sees all dead letters.
     let pending =
@@ -54,7 +56,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
         (table.rows(rows.into_iter().map(|row| row.1).collect()))
         (equivalent(&request, &CommandLine::new("consume").arg(&topic).flag("exit").flag("json")))
     };
-    Ok(queues::page(id, true, body).tools(tools).into())
+    Ok(queues::page(id, Tab::DeadLetters, body).tools(tools).into())
 }
 
 fn row(request: &Request, id: &str, letter: &ConsumerRecord) -> Vec<Cell> {

@@ -44,9 +44,10 @@ pub(crate) async fn return_from_provider(request: Request) -> Result<Response, P
         let secret = pending.get("secret").ok_or(Problem::new(401, unknown))?;
         let (provider, host) = provider(&request)?;
         let grant = provider.redeem(host, secret, request.query()).await?;
-        let (token, next) = (Credentials::of_grant(&grant, settings), pending.get("next"));
+        let refresh_token = grant.refresh_token.clone();
+        let next = pending.get("next").unwrap_or_default();
         let response =
-            begin_session(&request, token, grant.refresh_token, next.unwrap_or_default()).await?;
+            begin_session(&request, Credentials::Grant(grant), refresh_token, next).await?;
         Ok(response.header("set-cookie", PENDING.set(head, "", settings)))
     };
     Ok(or_form(&request, login.await))

@@ -1,5 +1,6 @@
 //! The console's pages.
 
+pub(crate) mod account;
 pub(crate) mod acls;
 pub(crate) mod api;
 pub(crate) mod backups;
@@ -19,6 +20,7 @@ pub(crate) mod quotas;
 pub(crate) mod reassignments;
 mod reset;
 pub(crate) mod schedules;
+pub(crate) mod schemas;
 pub(crate) mod settings;
 pub(crate) mod topics;
 pub(crate) mod transactions;

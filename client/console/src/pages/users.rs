@@ -74,6 +74,8 @@ async fn set_password(
         _ => {}
     }
     let line = CommandLine::new("user create").arg(request.params().required("name")?);
+    // The form is the confirmation, because another page would have to contain the password.
+    let line = if must_exist { line.flag("yes") } else { line };
     let line = line.input(request.params().required("password")?);
     Action::new(title, line).run(request, link("users", &[])).await
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_client::Cluster;
+use synod_client::admin::Admin;
 use synod_client::cli::records::{Decoder, Decoding, Filter, Registry, parse_position};
 use synod_client::cluster::{Isolation, OffsetSpec, Topic, TopicPartition};
 use synod_client::consumer::Start;
@@ -76,9 +77,9 @@ impl Query {
         let decoder =
             |name| Decoder::named(params.get(name).unwrap_or("auto")).map_err(Problem::bad_request);
         let decoders = [decoder("key_decoder")?, decoder("value_decoder")?];
-        let registry = registry(request, decoders.contains(&Decoder::Schema))?;
-        let decoding = Decoding::new(registry, decoders).map_err(Problem::bad_request)?;
         let admin = request.admin().await?;
+        let registry = registry(request, &admin, decoders.contains(&Decoder::Schema))?;
+        let decoding = Decoding::new(registry, decoders).map_err(Problem::bad_request)?;
         let topic = admin.topic(topic).await?;
         let partitions = partitions(request, &topic)?;
         let cluster = admin.cluster().clone();
@@ -180,17 +181,24 @@ fn filter(request: &Request) -> Result<Filter, Problem> {
     Ok(filter)
 }
 
-fn registry(request: &Request, is_needed: bool) -> Result<Option<Arc<Registry>>, Problem> {
+/// The built-in registry, unless the broker's settings name another.
+fn registry(
+    request: &Request,
+    admin: &Admin,
+    is_needed: bool,
+) -> Result<Option<Arc<Registry>>, Problem> {
     let params = request.query();
     let is_wanted = match params.raw("decode") {
         Some(_) => params.flag("decode"),
-        None => request.path().starts_with("/console/") && request.app().registry.is_some(),
+        None => request.path().starts_with("/console/"),
     };
     match &request.app().registry {
         _ if !is_wanted && !is_needed => Ok(None),
         Some(Ok(registry)) => Ok(Some(registry.clone())),
         Some(Err(reason)) => Err(Problem::new(500, reason)),
-        None => Err(Problem::bad_request("cannot decode: this broker has no schema registry URL")),
+        None => {
+            Ok(Some(Registry::built_in(admin.clone(), !is_needed && !params.flag("decode")).into()))
+        }
     }
 }
 

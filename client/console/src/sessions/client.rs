@@ -1,15 +1,18 @@
 //! A user's connections to the cluster.
 
 use std::cell::{Cell, RefCell};
+use std::future::ready;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use synod_client::producer::Producer;
+use synod_client::security::Sasl;
 use synod_client::{ClientConfig, Cluster, Error};
 use tokio::sync::Mutex;
 
 use crate::records::producer_config;
 use crate::settings::Settings;
+use crate::tokens::{self, Tokens};
 
 /// How long a user's connections are reused. Connecting again notices a changed password, and
 /// closing them leaves an unused console without any work.
@@ -18,7 +21,9 @@ const CONNECTION_AGE: Duration = Duration::from_secs(60);
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct User {
     pub(crate) name: String,
-    /// The `Group:` principals of a token.
+    /// Only for display: the user may have chosen it.
+    pub(crate) display_name: String,
+    /// The `Group:` principals of a token, or `UNKNOWN_GROUPS`.
     pub(crate) groups: Vec<String>,
 }
 
@@ -54,6 +59,23 @@ impl Client {
     ) -> Rc<Self> {
         let (ends, clusters, producer) = Default::default();
         Rc::new(Self { user, config, password_version, ends, clusters, producer })
+    }
+
+    /// The token is not verified until the client has connected.
+    pub(super) fn with_token(
+        token: &str,
+        display_name: Option<&str>,
+        settings: &Tokens,
+    ) -> Result<Rc<Self>, String> {
+        let claims = tokens::claims(token).ok_or("the token is not a JWT")?;
+        let (name, groups) = (settings.user_of)(&claims)?;
+        let display_name = display_name.or(tokens::display_name(&claims)).unwrap_or(&name).into();
+        let user = User { name, display_name, groups };
+        let token = token.to_owned();
+        let sasl = Sasl::token(move || ready(Ok::<_, String>(token.clone())));
+        let client = Self::new(Some(user), settings.client.clone().sasl(sasl), None);
+        client.end_within(tokens::time_left(&claims).ok_or("the token has expired")?);
+        Ok(client)
     }
 
     pub(super) fn end_within(&self, time: Duration) {

@@ -1,6 +1,5 @@
 //! Passwords and tokens, which the cluster checks.
 
-use std::future::ready;
 use std::net::IpAddr;
 use std::rc::Rc;
 
@@ -8,20 +7,24 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use synod_client::Error;
 use synod_client::security::{Mechanism, Sasl};
 
-use super::{Client, User};
+use super::{Client, User, grant};
 use crate::attempts::Attempts;
 use crate::oidc::Grant;
 use crate::response::Problem;
 use crate::settings::Settings;
-use crate::tokens::{claims, time_left};
 
 /// Most characters of a rejected user name in the log.
 const LOGGED_LENGTH: usize = 80;
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Credentials {
-    Password { user: String, password: String },
+    Password {
+        user: String,
+        password: String,
+    },
     Token(String),
+    /// The tokens of a single sign-on.
+    Grant(Grant),
 }
 
 impl Credentials {
@@ -37,15 +40,6 @@ impl Credentials {
         Some(Self::Password { user: user.into(), password: password.into() })
     }
 
-    /// The access token if it is meant for the cluster, and otherwise the ID token.
-    pub(crate) fn of_grant(grant: &Grant, settings: &Settings) -> Self {
-        let access = settings.tokens.as_ref().zip(claims(&grant.access_token));
-        let is_ours = access.is_some_and(|(tokens, claims)| (tokens.user_of)(&claims).is_ok());
-        Self::Token(
-            grant.id_token.as_ref().filter(|_| !is_ours).unwrap_or(&grant.access_token).clone(),
-        )
-    }
-
     /// The result is logged here, because the audit log has only the broker's own address.
     pub(super) async fn authenticate(
         &self,
@@ -53,23 +47,21 @@ impl Credentials {
         peer: IpAddr,
         settings: &Settings,
     ) -> Result<Rc<Client>, Problem> {
-        let (candidates, cause, message) = match self {
-            Self::Password { user, password } => (
-                with_password(user, password, settings),
-                "wrong user name or password",
-                "the user name or the password is wrong",
-            ),
-            Self::Token(token) => (
-                vec![with_token(token, settings).map_err(|it| Problem::new(401, it))?],
-                "invalid token",
-                "the cluster rejected the token; its audit log has the reason",
-            ),
+        let candidates = self.clients(settings).await.inspect_err(|problem| {
+            tracing::info!(%peer, "rejected a login to the console: {}", problem.message);
+        })?;
+        let (cause, message) = match self {
+            Self::Password { .. } => {
+                ("wrong user name or password", "the user name or the password is wrong")
+            }
+            _ => ("invalid token", "the cluster rejected the token; its audit log has the reason"),
         };
         let user = candidates.first().and_then(|it| it.user.as_ref()).map_or("", |it| &it.name);
         let attempt = attempts.begin(peer).await;
         for client in &candidates {
             match client.cluster().await {
                 Ok(_) => {
+                    let user = client.user.as_ref().map_or("", |it| &it.name);
                     tracing::info!(?user, %peer, "a user authenticated to the console");
                     attempt.succeed();
                     return Ok(client.clone());
@@ -82,6 +74,19 @@ impl Credentials {
         tracing::info!(?user, %peer, "rejected a login to the console: {cause}");
         Err(Problem::new(401, message))
     }
+
+    /// The clients to try in turn.
+    async fn clients(&self, settings: &Settings) -> Result<Vec<Rc<Client>>, Problem> {
+        match (self, &settings.tokens) {
+            (Self::Password { user, password }, _) => Ok(with_password(user, password, settings)),
+            (Self::Token(token), Some(tokens)) => {
+                let client = Client::with_token(token, None, tokens);
+                Ok(vec![client.map_err(|reason| Problem::new(401, reason))?])
+            }
+            (Self::Grant(grant), Some(tokens)) => grant::clients(grant, tokens).await,
+            (_, None) => Err(Problem::new(401, "no listener has OAUTHBEARER")),
+        }
+    }
 }
 
 /// A user may have credentials for only some mechanisms.
@@ -93,18 +98,8 @@ fn with_password(name: &str, password: &str, settings: &Settings) -> Vec<Rc<Clie
             Mechanism::Scram(scram) => Sasl::scram(*scram, name, password),
             Mechanism::OAuthBearer => return None,
         };
-        let user = User { name: name.into(), groups: Vec::new() };
+        let user = User { name: name.into(), display_name: name.into(), groups: Vec::new() };
         Some(Client::new(Some(user), settings.client.clone().sasl(sasl), Some(version)))
     };
     settings.mechanisms.iter().filter_map(client).collect()
-}
-
-fn with_token(token: &str, settings: &Settings) -> Result<Rc<Client>, &'static str> {
-    let tokens = settings.tokens.as_ref().ok_or("no listener has OAUTHBEARER")?;
-    let claims = claims(token).ok_or("the token is not a JWT")?;
-    let ((name, groups), token) = ((tokens.user_of)(&claims)?, token.to_owned());
-    let sasl = Sasl::token(move || ready(Ok::<_, String>(token.clone())));
-    let client = Client::new(Some(User { name, groups }), tokens.client.clone().sasl(sasl), None);
-    client.end_within(time_left(&claims).ok_or("the token has expired")?);
-    Ok(client)
 }

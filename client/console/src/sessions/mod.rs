@@ -3,6 +3,7 @@
 mod client;
 mod cookie;
 mod credentials;
+mod grant;
 
 use std::cell::RefCell;
 use std::cmp::Reverse;
@@ -29,6 +30,9 @@ const SESSION: Cookie = Cookie { name: "synod_session", age: Duration::from_secs
 /// Most sessions. One more ends the oldest session of the user who has the most.
 const SESSIONS: usize = 1024;
 
+/// After a failed refresh, requests fail for this long without calling the provider again.
+const REFRESH_PAUSE: Duration = Duration::from_secs(1);
+
 /// What identifies a session.
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Key {
@@ -40,8 +44,13 @@ enum Key {
 struct Session {
     client: Rc<Client>,
     began: Instant,
-    /// Locked during its use, because a provider may accept it only once.
-    refresh_token: Option<Rc<Mutex<String>>>,
+    /// Locked during its use, because a provider may accept a refresh token only once.
+    refresh: Option<Rc<Mutex<Refresh>>>,
+}
+
+struct Refresh {
+    token: String,
+    last_failure: Option<(Instant, Problem)>,
 }
 
 pub(crate) struct Sessions {
@@ -92,23 +101,32 @@ impl Sessions {
         Ok(Some(client))
     }
 
-    /// Replaces the session's token if it has expired.
+    /// Replaces the session's token if it has expired. Only an error with status 401 is final.
     async fn refresh(&self, key: &Key, peer: IpAddr, settings: &Settings) -> Result<(), Problem> {
-        let token = self.get(key).and_then(|it| it.refresh_token);
-        let Some((token, provider)) = token.zip(settings.provider()) else { return Ok(()) };
-        let mut token = token.lock().await;
-        if self.get(key).is_some_and(|it| it.client.is_revoked(settings)) {
-            let mut grant = provider.refresh(&token).await?;
+        let refresh = self.get(key).and_then(|it| it.refresh);
+        let Some((refresh, provider)) = refresh.zip(settings.provider()) else { return Ok(()) };
+        let mut refresh = refresh.lock().await;
+        if !self.get(key).is_some_and(|it| it.client.is_revoked(settings)) {
+            return Ok(());
+        }
+        if let Some((time, problem)) = &refresh.last_failure
+            && time.elapsed() < REFRESH_PAUSE
+        {
+            return Err(problem.clone());
+        }
+        let renewal = async {
+            let mut grant = provider.refresh(&refresh.token).await?;
             if let Some(next) = grant.refresh_token.take() {
-                *token = next;
+                refresh.token = next;
             }
-            let client = Credentials::of_grant(&grant, settings)
-                .authenticate(&self.attempts, peer, settings)
-                .await?;
-            if let Some(session) = self.open.borrow_mut().get_mut(key) {
-                client.end_within(SESSION.age.saturating_sub(session.began.elapsed()));
-                session.client = client;
-            }
+            Credentials::Grant(grant).authenticate(&self.attempts, peer, settings).await
+        };
+        let result = renewal.await;
+        refresh.last_failure = result.as_ref().err().map(|it| (Instant::now(), it.clone()));
+        let client = result?;
+        if let Some(session) = self.open.borrow_mut().get_mut(key) {
+            client.end_within(SESSION.age.saturating_sub(session.began.elapsed()));
+            session.client = client;
         }
         Ok(())
     }
@@ -150,10 +168,9 @@ impl Sessions {
     fn insert(&self, key: Key, client: Rc<Client>, refresh_token: Option<String>) {
         self.open.borrow_mut().retain(|_, session| session.began.elapsed() < SESSION.age);
         self.surplus().iter().for_each(|it| self.remove(it));
-        let refresh_token = refresh_token.map(|it| Rc::new(Mutex::new(it)));
-        self.open
-            .borrow_mut()
-            .insert(key, Session { client, began: Instant::now(), refresh_token });
+        let refresh = refresh_token.map(|token| Refresh { token, last_failure: None });
+        let refresh = refresh.map(|it| Rc::new(Mutex::new(it)));
+        self.open.borrow_mut().insert(key, Session { client, began: Instant::now(), refresh });
     }
 
     fn surplus(&self) -> Option<Key> {

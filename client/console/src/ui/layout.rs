@@ -24,6 +24,12 @@ const SECTIONS: [(&str, &[Entry]); 5] = [
         "Data",
         &[
             ("topics", "Topics", 't', "M2 4h12M2 8h12M2 12h8"),
+            (
+                "schemas",
+                "Schemas",
+                'h',
+                "M6 2C3 2 6 8 2 8c4 0 1 6 4 6M10 2c3 0 0 6 4 6-4 0-1 6-4 6",
+            ),
             ("groups", "Consumer groups", 'g', "M2 8h5M7 8l4-5h3M7 8h7M7 8l4 5h3"),
             ("queues", "Queues", 'q', "M2 4v8M5 4v8M8 8h6M11.5 5.5L14 8l-2.5 2.5"),
             ("schedules", "Scheduled records", 's', "M8 2a6 6 0 100 12A6 6 0 008 2zM8 5v3l2 2"),
@@ -171,7 +177,9 @@ fn account(request: &Request, root: &str) -> Markup {
             @if request.settings().read_only { (badge(Tone::Warning, "Read-only")) }
             @if let Some(user) = request.user() {
                 form .account method="post" action={ (root) "logout" } {
-                    strong { (text(&user.name)) }
+                    a href={ (root) "account" } title="Your principal and groups" {
+                        strong { (text(&user.display_name)) }
+                    }
                     button { "Log out" }
                 }
             }

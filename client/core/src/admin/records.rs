@@ -75,6 +75,12 @@ async fn delete(
             let partition = TopicPartition::new(&*topic.name, answer.partition_index);
             let result = match answer.error_code {
                 ErrorCode::NONE => Ok(answer.low_watermark),
+                code @ ErrorCode::POLICY_VIOLATION => {
+                    // The response has no field for a message.
+                    let causes = "the topic has record.protection, is a mirror, or its \
+                                  cleanup.policy lacks delete";
+                    Err(Error::broker(code, partition.to_string(), Some(causes)))
+                }
                 code => Err(Error::broker(code, partition.to_string(), None)),
             };
             results.insert(partition, result);

@@ -82,7 +82,7 @@ impl Admin {
         Ok(())
     }
 
-    /// Removes a user's password for every mechanism. Its ACLs and quotas are kept.
+    /// Removes a user's passwords and access keys. Its ACLs and quotas are kept.
     ///
     /// # Errors
     /// [`Error::Broker`], with `RESOURCE_NOT_FOUND` when there is no such user.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use synod_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use synod_wire::messages::operate_cluster::VERSION_FEATURE;
+use synod_wire::messages::operate_cluster::{LONG_OPERATIONS_FROM, VERSION_FEATURE};
 use synod_wire::{ApiKey, ErrorCode, Message, Request};
 
 use super::pending;
@@ -47,8 +47,10 @@ impl Versions {
         let range = |api: &synod_wire::messages::api_versions::ApiVersion| {
             (api.api_key, api.min_version..=api.max_version)
         };
-        let is_synod = response.supported_features.iter().any(|it| &*it.name == VERSION_FEATURE);
-        let own = is_synod.then_some((ApiKey::OPERATE_CLUSTER.0, 0..=0));
+        let supported = response.supported_features.iter().find(|it| &*it.name == VERSION_FEATURE);
+        let own = supported.map(|feature| {
+            (ApiKey::OPERATE_CLUSTER.0, 0..=i16::from(feature.max_version >= LONG_OPERATIONS_FROM))
+        });
         let feature = response.finalized_features.iter().find(|it| &*it.name == VERSION_FEATURE);
         let cluster_version = feature.map_or(0, |it| it.max_version_level);
         Self { ranges: response.api_keys.iter().map(range).chain(own).collect(), cluster_version }

@@ -6,24 +6,54 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::field::{Field, Version};
 use crate::schema::{api, structs};
-use crate::{ErrorCode, Str};
+use crate::{DecodeError, DecodeErrorKind, EncodeError, ErrorCode, Reader, Str, Writer};
 
 api! {
     OPERATE_CLUSTER: OperateClusterRequest => OperateClusterResponse,
-    versions 0..=0, flexible None
+    versions 0..=1, flexible None
+}
+
+/// Brokers that support this cluster version serve version 1 of the request.
+pub const LONG_OPERATIONS_FROM: i16 = 9;
+
+/// Has a Synod cluster grow, shrink, heal or upgrade.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct OperateClusterRequest {
+    /// A [`ClusterOperation`] as JSON, or `{"list_connections": {"first": N}}` for a page of
+    /// the broker's client connections. Version 1 sends it as bytes, so it may exceed 32 KiB.
+    pub operation: Str,
+    /// Only tell what would follow.
+    pub dry_run: bool,
+}
+
+impl Field for OperateClusterRequest {
+    fn min_size(version: Version) -> usize {
+        Str::min_size(version) + bool::min_size(version)
+    }
+
+    fn read(r: &mut Reader, version: Version) -> Result<Self, DecodeError> {
+        r.set_context("OperateClusterRequest");
+        let operation = match version.number {
+            0 => Str::read(r, version)?,
+            _ => Str::from_utf8(Bytes::read(r, version)?)
+                .map_err(|_| r.error(DecodeErrorKind::NotUtf8))?,
+        };
+        Ok(Self { operation, dry_run: bool::read(r, version)? })
+    }
+
+    fn write(&self, w: &mut Writer, version: Version) -> Result<(), EncodeError> {
+        w.set_context("OperateClusterRequest");
+        match version.number {
+            0 => self.operation.write(w, version)?,
+            _ => Bytes::copy_from_slice(self.operation.as_bytes()).write(w, version)?,
+        }
+        self.dry_run.write(w, version)
+    }
 }
 
 structs! {
-    /// Has a Synod cluster grow, shrink, heal or upgrade.
-    struct OperateClusterRequest {
-        /// A [`ClusterOperation`] as JSON, or `{"list_connections": {"first": N}}` for a page of
-        /// the broker's client connections.
-        operation: Str => 0..;
-        /// Only tell what would follow.
-        dry_run: bool => 0..;
-    }
-
     /// The answer to [`OperateClusterRequest`].
     struct OperateClusterResponse {
         /// How long the client must be silent because it is over quota, in ms.

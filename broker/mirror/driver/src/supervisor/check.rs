@@ -14,7 +14,8 @@ use synod_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use synod_wire::mirror::MirrorCheck;
 
 use super::{
-    Notes, Scan, Selection, positions, reverse_mirrors, security, settings, shortened, topics,
+    Notes, Scan, Selection, positions, reverse_mirrors, schemas, security, settings, shortened,
+    topics,
 };
 use crate::host::Host;
 use crate::link::{Link, fault};
@@ -25,7 +26,8 @@ use crate::reader::locate::{Locator, Wanted};
 const CONCURRENCY: usize = 8;
 
 pub(crate) async fn check(host: &Host, link: &Rc<Link>) -> Result<MirrorCheck, Fault> {
-    let (image, source) = (&*host.image(), link.topics().await?);
+    let image = &*host.image();
+    let source = link.topics().await?;
     let source_cluster_id = source.cluster_id().unwrap_or_default().to_owned();
     if image.cluster_id().is_some_and(|own| **own == source_cluster_id) {
         return Err(Fault::lasting("the source is this cluster itself"));
@@ -33,21 +35,22 @@ pub(crate) async fn check(host: &Host, link: &Rc<Link>) -> Result<MirrorCheck, F
     let mirror = &Mirror { id: u64::MAX, settings: link.settings.clone(), ..Mirror::default() };
     let selection = &Selection::new(&mirror.settings).map_err(Fault::lasting)?;
     let reverse = reverse_mirrors(link, image).await?;
-    let (scan, mut notes) =
-        (&Scan { host, link, image, mirror, selection, source, reverse }, Notes::default());
+    let copies_validation = schemas::would_copy_validation(host, link).await;
+    let scan = &Scan { host, link, image, mirror, selection, source, reverse, copies_validation };
+    let mut notes = Notes::default();
     let plan = topics::plan(scan, &mut notes);
     let all: Vec<&Topic> =
-        plan.new.iter().copied().chain(plan.reversed.iter().map(|it| it.0)).collect();
+        plan.new.iter().copied().chain(plan.reversed.iter().map(|(topic, ..)| *topic)).collect();
     if all.is_empty() && notes.problems.is_empty() {
         notes.warn("topics", "none is selected, or the mirror's user may not describe any");
     }
-    for topic in scan.source.topics().filter(|it| selection.skips_by_default(it)) {
+    for topic in scan.source.topics().filter(|topic| selection.skips_by_default(topic)) {
         notes.warn(
             format!("topic {}", shown(&topic.name)),
             "it begins with __, so it is copied only if --topics names it",
         );
     }
-    if all.iter().any(|it| it.id.0 == [0; 16]) {
+    if all.iter().any(|topic| topic.id.0 == [0; 16]) {
         notes.warn(
             "topics",
             "the source has no topic ids, so a topic that is created again may go unnoticed",
@@ -55,7 +58,9 @@ pub(crate) async fn check(host: &Host, link: &Rc<Link>) -> Result<MirrorCheck, F
     }
     let mut left_out = BTreeMap::<_, Vec<_>>::new();
     for (topic, described) in settings::describe(scan, &all, &mut notes).await? {
-        described.left_out.into_iter().for_each(|it| left_out.entry(it).or_default().push(topic));
+        for setting in described.left_out {
+            left_out.entry(setting).or_default().push(topic);
+        }
     }
     for (setting, topics) in left_out {
         let more = if topics.len() > 1 {
@@ -69,18 +74,17 @@ pub(crate) async fn check(host: &Host, link: &Rc<Link>) -> Result<MirrorCheck, F
         );
     }
     let records = check_records(link, &all, &mut notes).await;
-    let groups = positions::read(link, selection, false, &mut notes).await?.0.len();
-    let [acls, quotas] =
-        security::read(scan, &mut notes).await?.map(|it| it.map_or(0, |it| it.len()));
+    let (groups, _) = positions::read(link, selection, false, &mut notes).await?;
+    let security::Source { acls, quotas } = security::read(scan, &mut notes).await?;
     check_users(scan, &mut notes).await?;
     Ok(MirrorCheck {
         source_cluster_id,
         topics: all.len(),
-        partitions: all.iter().map(|it| it.partitions.len()).sum(),
+        partitions: all.iter().map(|topic| topic.partitions.len()).sum(),
         records,
-        groups,
-        acls,
-        quotas,
+        groups: groups.len(),
+        acls: acls.unwrap_or_default().len(),
+        quotas: quotas.unwrap_or_default().len(),
         errors: shortened(notes.problems),
         warnings: shortened(notes.warnings),
     })
@@ -88,42 +92,51 @@ pub(crate) async fn check(host: &Host, link: &Rc<Link>) -> Result<MirrorCheck, F
 
 /// Counts offsets, and reads the oldest batch of one partition of each topic.
 async fn check_records(link: &Rc<Link>, topics: &[&Topic], notes: &mut Notes) -> u64 {
-    let wanted = topics.iter().flat_map(|it| {
-        let (topic_id, count) = (topics::source_id(it), it.partitions.len() as u32);
+    let wanted = topics.iter().flat_map(|topic| {
+        let topic_id = topics::source_id(topic);
+        let count = topic.partitions.len() as u32;
         (0..count).map(move |partition| Wanted {
-            topic: it.name.clone(),
+            topic: topic.name.clone(),
             topic_id,
             partition,
             epoch: None,
         })
     });
     let wanted: Vec<_> = wanted.collect();
-    let (mut records, mut samples, mut faults) = (0u64, BTreeMap::new(), BTreeMap::new());
-    for (it, outcome) in wanted.iter().zip(Locator::new(link.clone()).locate(&wanted).await) {
+    let mut records = 0u64;
+    let mut samples = BTreeMap::new();
+    let mut faults = BTreeMap::new();
+    let outcomes = Locator::new(link.clone()).locate(&wanted).await;
+    for (partition, outcome) in wanted.iter().zip(outcomes) {
         match outcome {
             Ok((_, located)) => {
                 let count = located.high_watermark.saturating_sub(located.start);
                 records = records.saturating_add(count);
-                if count > 0 || !samples.contains_key(&it.topic) {
-                    samples.insert(&it.topic, (it, located.start..located.high_watermark));
+                if count > 0 || !samples.contains_key(&partition.topic) {
+                    samples.insert(
+                        &partition.topic,
+                        (partition, located.start..located.high_watermark),
+                    );
                 }
             }
-            Err(fault) => drop(faults.insert(&it.topic, fault)),
+            Err(fault) => drop(faults.insert(&partition.topic, fault)),
         }
     }
-    let read = stream::iter(samples).map(async |(topic, (it, log))| {
-        read_first(link, it, log).await.err().map(|fault| (topic, fault))
+    let read = stream::iter(samples).map(async |(topic, (wanted, log))| {
+        read_first(link, wanted, log).await.err().map(|fault| (topic, fault))
     });
     faults.extend(read.buffered(CONCURRENCY).collect::<Vec<_>>().await.into_iter().flatten());
-    faults
-        .into_iter()
-        .for_each(|(topic, it)| notes.problem(format!("topic {}", shown(topic)), it.reason));
+    for (topic, fault) in faults {
+        notes.problem(format!("topic {}", shown(topic)), fault.reason);
+    }
     records
 }
 
 async fn read_first(link: &Link, wanted: &Wanted, log: Range<u64>) -> Result<(), Fault> {
-    let (offset, max_wait_ms) = (log.start, if log.is_empty() { 0 } else { BACKLOG_WAIT_MS });
-    let (admin, partition) = (link.admin().await?, wanted.partition.cast_signed());
+    let offset = log.start;
+    let max_wait_ms = if log.is_empty() { 0 } else { BACKLOG_WAIT_MS };
+    let admin = link.admin().await?;
+    let partition = wanted.partition.cast_signed();
     let leader = admin.cluster().metadata().leader(&wanted.topic, partition).unwrap_or(-1);
     let partitions = vec![FetchPartition {
         partition,
@@ -143,7 +156,9 @@ async fn read_first(link: &Link, wanted: &Wanted, log: Range<u64>) -> Result<(),
     };
     let response = async { admin.cluster().broker(leader).await?.send(&request).await };
     let mut has_records = false;
-    for data in response.await.map_err(fault)?.responses.into_iter().flat_map(|it| it.partitions) {
+    for data in
+        response.await.map_err(fault)?.responses.into_iter().flat_map(|topic| topic.partitions)
+    {
         crate::reader::check(data.error_code)?;
         has_records |= !parse(data.records.into_bytes(), offset)?.is_empty();
     }
@@ -160,7 +175,7 @@ async fn check_users(scan: &Scan<'_>, notes: &mut Notes) -> Result<(), Fault> {
     let admin = scan.link.admin().await?;
     match admin.users().await {
         Ok(mut users) => {
-            users.retain(|it| !scan.image.security().users.contains_key(it.name.as_str()));
+            users.retain(|user| !scan.image.security().users.contains_key(user.name.as_str()));
             for user in users {
                 let reason = "its password is not copied; run `synod mirror import-users`";
                 notes.warn(format!("user {}", shown(&user.name)), reason);
@@ -172,10 +187,16 @@ async fn check_users(scan: &Scan<'_>, notes: &mut Notes) -> Result<(), Fault> {
     let Some(broker) = scan.source.brokers().next() else { return Ok(()) };
     let resource = synod_client::admin::ConfigResource::Broker(broker.id);
     let settings = admin.describe_config(&resource).await.unwrap_or_default();
-    let value =
-        |name| settings.iter().find(|it| it.name == name).and_then(|it| it.value.as_deref());
+    let value = |name| {
+        settings
+            .iter()
+            .find(|setting| setting.name == name)
+            .and_then(|setting| setting.value.as_deref())
+    };
     let has_sasl = value("listeners").zip(value("sasl.enabled.mechanisms"));
-    if has_sasl.is_some_and(|(listeners, it)| listeners.contains("SASL") && it.contains("GSSAPI")) {
+    if has_sasl.is_some_and(|(listeners, mechanisms)| {
+        listeners.contains("SASL") && mechanisms.contains("GSSAPI")
+    }) {
         notes.warn("logins", "the source offers Kerberos (GSSAPI), which Synod does not");
     }
     Ok(())

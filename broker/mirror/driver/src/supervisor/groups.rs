@@ -25,7 +25,21 @@ enum Item {
     State(StateKey, PartitionState),
 }
 
-type Key = (String, Option<TopicPartition>);
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    group: String,
+    /// `None` for the group's offsets.
+    partition: Option<TopicPartition>,
+}
+
+/// Which scan copies, and what it has found at the source.
+pub(super) struct Pass<'a> {
+    pub(super) number: u64,
+    /// Whether a promotion follows it.
+    pub(super) is_final: bool,
+    pub(super) groups: &'a [ListedGroup],
+    pub(super) positions: Positions,
+}
 
 /// What the mirror has of a partition.
 pub(super) struct Copied {
@@ -37,13 +51,13 @@ pub(super) struct Copied {
 impl Scan<'_> {
     /// Also after a promotion, so that a group can finish at the source first.
     pub(super) fn copy_of(&self, status: &Status, at: &TopicPartition) -> Option<Copied> {
-        let topic = self.image.topic(&at.topic).filter(|it| self.source_of(it).is_some())?;
+        let topic = self.image.topic(&at.topic).filter(|topic| self.source_of(topic).is_some())?;
         let index = u32::try_from(at.partition).ok()?;
         let known = topic.partition(index)?.mirror.as_ref()?;
-        let end = match &known.seal {
-            Some(seal) => seal.copied_end,
+        let end = match known.common_end() {
+            Some(end) => end,
             None if topic.mirror.as_ref()?.state == MirrorState::Promoted => return None,
-            None => status.partition(topic.id.partition(index)).filter(|it| !it.stopped)?.end?,
+            None => status.partition(topic.id.partition(index)).filter(|copy| !copy.stopped)?.end?,
         };
         Some(Copied { topic: topic.id, end, shared_end: known.shared_end })
     }
@@ -57,46 +71,44 @@ impl Groups {
     /// Copies what has changed, or all for the final scan before a promotion.
     pub(super) async fn copy(
         &mut self,
-        (scan, status): (&Scan<'_>, &Status),
-        (groups, positions): (&[ListedGroup], Positions),
-        (number, is_final): (u64, bool),
+        scan: &Scan<'_>,
+        status: &Status,
+        pass: Pass<'_>,
         notes: &mut Notes,
     ) {
-        let running = groups.iter().filter(|it| !matches!(&*it.state, "Empty" | "Dead" | ""));
-        let (running, before) =
-            (BTreeSet::from_iter(running.map(|it| &it.id)), std::mem::take(&mut self.0));
+        let Pass { number, is_final, groups, positions } = pass;
+        let running = groups.iter().filter(|group| !matches!(&*group.state, "Empty" | "Dead" | ""));
+        let running = BTreeSet::from_iter(running.map(|group| &group.id));
+        let before = std::mem::take(&mut self.0);
         let copies = stream::iter(items(scan, status, positions)).map(async |(key, item)| {
-            let is_due =
-                is_final || (running.contains(&key.0) && number.is_multiple_of(RECHECK_SCANS));
+            let is_rechecked = running.contains(&key.group) && number.is_multiple_of(RECHECK_SCANS);
+            let is_due = is_final || is_rechecked;
             let outcome = match before.get(&key) {
                 Some((known, outcome)) if *known == item && !is_due => outcome.clone(),
-                _ => store(scan, &key.0, item.clone(), number)
-                    .await
-                    .unwrap_or_else(CopyOutcome::Failed),
+                _ => {
+                    let stored = store(scan, &key.group, item.clone(), number).await;
+                    stored.unwrap_or_else(CopyOutcome::Failed)
+                }
             };
             (key, item, outcome)
         });
+        let is_mirrored = |partition: &TopicPartition| {
+            scan.image.topic(&partition.topic).is_some_and(|topic| topic.mirror_state().is_some())
+        };
         for (key, item, outcome) in copies.buffered(CONCURRENCY).collect::<Vec<_>>().await {
-            let is_mirror = |at: &TopicPartition| {
-                scan.image.topic(&at.topic).is_some_and(|it| it.mirror_state().is_some())
-            };
+            let subject = subject(&key.group);
             match &outcome {
                 CopyOutcome::Failed(reason) => {
-                    notes.problem(subject(&key.0), format!("cannot store its offsets: {reason}"));
+                    notes.problem(subject, format!("cannot store its offsets: {reason}"));
                     continue;
                 }
-                CopyOutcome::InUse if running.contains(&key.0) => {
-                    notes.warn(
-                        subject(&key.0),
-                        "it runs on both clusters, so records are processed twice; stop it on one",
-                    );
+                CopyOutcome::InUse if running.contains(&key.group) => {
+                    let reason = "it runs on both clusters, so records are processed twice";
+                    notes.warn(subject, format!("{reason}; stop it on one"));
                 }
-                CopyOutcome::InUse if key.1.as_ref().is_some_and(is_mirror) => {
+                CopyOutcome::InUse if key.partition.as_ref().is_some_and(is_mirrored) => {
                     let reason = "it has run here, so its state is no longer copied";
-                    notes.warn(
-                        subject(&key.0),
-                        format!("{reason}; delete the queue here to copy it"),
-                    );
+                    notes.warn(subject, format!("{reason}; delete the queue here to copy it"));
                     continue;
                 }
                 _ => {}
@@ -107,7 +119,8 @@ impl Groups {
 }
 
 fn items(scan: &Scan<'_>, status: &Status, positions: Positions) -> BTreeMap<Key, Item> {
-    let (mut items, mut offsets) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+    let mut items = BTreeMap::new();
+    let mut offsets = BTreeMap::<_, Vec<_>>::new();
     for ((group, at), position) in positions {
         let Some(Copied { topic, end, shared_end }) = scan.copy_of(status, &at) else { continue };
         match position {
@@ -117,7 +130,7 @@ fn items(scan: &Scan<'_>, status: &Status, positions: Positions) -> BTreeMap<Key
                     topic,
                     partition: at.partition.cast_unsigned(),
                 };
-                items.insert((group, Some(at)), Item::State(key, state));
+                items.insert(Key { group, partition: Some(at) }, Item::State(key, state));
             }
             Position::Offset(committed) => {
                 let Ok(offset) = u64::try_from(committed.offset) else { continue };
@@ -135,7 +148,9 @@ fn items(scan: &Scan<'_>, status: &Status, positions: Positions) -> BTreeMap<Key
             }
         }
     }
-    items.extend(offsets.into_iter().map(|(group, it)| ((group, None), Item::Offsets(it))));
+    for (group, offsets) in offsets {
+        items.insert(Key { group, partition: None }, Item::Offsets(offsets));
+    }
     items
 }
 

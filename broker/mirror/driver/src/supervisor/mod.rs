@@ -6,6 +6,7 @@ mod groups;
 mod positions;
 mod promotion;
 mod schedules;
+mod schemas;
 mod security;
 mod selection;
 mod settings;
@@ -21,13 +22,14 @@ use synod_client::cluster::Metadata;
 use synod_mirror::{Fault, Findings};
 use synod_node::metadata::MetadataImage;
 use synod_node::metadata::mirror::Mirror;
+use synod_registry::mirror::Follower;
 use synod_wire::ErrorCode;
 use synod_wire::mirror::{MirrorState, MirrorStatus};
 use tokio::time::{Instant, timeout};
 
 use self::barrier::Barrier;
 pub(super) use self::check::check;
-use self::groups::Groups;
+use self::groups::{Groups, Pass};
 pub(super) use self::selection::Selection;
 use super::Task;
 use super::host::Host;
@@ -47,10 +49,14 @@ const LISTED_COUNT: usize = 100;
 
 pub(super) fn start(host: &Rc<Host>, mirror: &Arc<Mirror>, link: &Rc<Link>) -> Task {
     host.hub().status().findings.remove(&mirror.id);
-    let (host, id, link) = (host.clone(), mirror.id, link.clone());
+    let host = host.clone();
+    let id = mirror.id;
+    let link = link.clone();
     let locator = Locator::new(link.clone());
-    let (barrier, groups) = Default::default();
-    Task::spawn(Supervisor { host, id, link, locator, barrier, groups }.run())
+    let barrier = Barrier::default();
+    let groups = Groups::default();
+    let schemas = Follower::default();
+    Task::spawn(Supervisor { host, id, link, locator, barrier, groups, schemas }.run())
 }
 
 /// What a scan has found wrong.
@@ -95,6 +101,8 @@ struct Scan<'a> {
     source: Arc<Metadata>,
     /// The source's mirrors of this cluster.
     reverse: Vec<MirrorStatus>,
+    /// Whether the settings for schema validation are copied.
+    copies_validation: bool,
 }
 
 /// The mirrors that the source has of this cluster. Only Synod has any, and shows them only to a
@@ -112,7 +120,8 @@ async fn reverse_mirrors(link: &Link, image: &MetadataImage) -> Result<Vec<Mirro
         }
         Err(error) => return Err(fault(error)),
     };
-    mirrors.retain(|it| image.cluster_id().is_some_and(|own| **own == it.source_cluster_id));
+    mirrors
+        .retain(|mirror| image.cluster_id().is_some_and(|own| **own == mirror.source_cluster_id));
     Ok(mirrors)
 }
 
@@ -123,13 +132,16 @@ struct Supervisor {
     locator: Locator,
     barrier: Barrier,
     groups: Groups,
+    schemas: Follower,
 }
 
 impl Supervisor {
     async fn run(mut self) {
         let mut findings = Findings::default();
         loop {
-            let (image, began, mut notes) = (self.host.image(), Instant::now(), Notes::default());
+            let image = self.host.image();
+            let began = Instant::now();
+            let mut notes = Notes::default();
             let Some(mirror) = image.mirror(self.id) else { return };
             let mut pause = RETRY_PAUSE;
             match self.scan(&image, mirror, &mut notes).await {
@@ -137,8 +149,9 @@ impl Supervisor {
                 Ok(()) if promotion::is_due(&image, mirror) => findings.scans += 1,
                 Ok(()) => {
                     // `mirror status --wait` counts the scans that are stored, or have failed.
-                    findings.scans +=
-                        u64::from(!self.barrier.is_holding() || !notes.problems.is_empty());
+                    if !self.barrier.is_holding() || !notes.problems.is_empty() {
+                        findings.scans += 1;
+                    }
                     pause = (began.elapsed() * PAUSE_FACTOR).clamp(LEAST_PAUSE, LONGEST_PAUSE);
                 }
             }
@@ -176,20 +189,29 @@ impl Supervisor {
         mirror: &Mirror,
         notes: &mut Notes,
     ) -> Result<(), Fault> {
-        let (host, link) = (&*self.host, &*self.link);
+        let host = &*self.host;
+        let link = &*self.link;
         let selection = &Selection::new(&mirror.settings).map_err(Fault::lasting)?;
-        let (is_final, number) = (promotion::is_due(image, mirror), host.next_scan(image));
+        let is_final = promotion::is_due(image, mirror);
+        let number = host.next_scan(image);
         link.describe(&[]).await?;
+        if mirror.state != MirrorState::Promoted {
+            schemas::copy(&mut self.schemas, (host, link), mirror, notes).await;
+        }
+        let copies_validation = schemas::copies_validation(&self.schemas, host);
         let written = promotion::written(&mut self.locator, image, mirror).await;
         let (groups, mut read) = positions::read(link, selection, is_final, notes).await?;
         read.extend(schedules::read(link, image, mirror, notes).await);
         let reverse = reverse_mirrors(link, image).await?;
         let source = link.topics().await?;
-        let scan = &Scan { host, link, image, mirror, selection, source, reverse };
+        let scan =
+            &Scan { host, link, image, mirror, selection, source, reverse, copies_validation };
         promotion::watch(scan, written, notes).await;
-        let (queues, status) = (settings::queues(scan, &read), &host.status().await);
+        let queues = settings::queues(scan, &read);
+        let status = &host.status().await;
         let passed = self.barrier.pass(scan, status, read, notes).await?;
-        self.groups.copy((scan, status), (&groups, passed), (number, is_final), notes).await;
+        let pass = Pass { number, is_final, groups: &groups, positions: passed };
+        self.groups.copy(scan, status, pass, notes).await;
         // Conflicts do not hold up the promotion of other topics.
         let mut conflicts = Notes::default();
         if mirror.state != MirrorState::Promoted {
@@ -209,5 +231,17 @@ impl Supervisor {
             promotion::complete(scan, &mut self.locator, notes).await;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn findings_lose_their_repetitions_and_end_with_a_count_of_the_unlisted() {
+        assert_eq!(shortened(vec!["a".into(), "a".into(), "b".into()]), ["a", "b"]);
+        let lines = shortened((0..LISTED_COUNT + 3).map(|number| number.to_string()).collect());
+        assert_eq!(lines[LISTED_COUNT..], ["and 3 more"]);
     }
 }

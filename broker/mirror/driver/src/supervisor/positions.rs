@@ -51,9 +51,10 @@ pub(super) async fn read(
     if !found.leaderless.is_empty() {
         notes.problem("groups", "some have no coordinator at the source");
     }
-    let (mut groups, mut positions) = (found.groups, Positions::new());
-    selection.groups.warn_of_unused("--groups", groups.iter().map(|it| &*it.id), notes);
-    groups.retain(|it| selection.has_group(&it.id) && it.id != SCHEDULE_GROUP);
+    let mut groups = found.groups;
+    let mut positions = Positions::new();
+    selection.groups.warn_of_unused("--groups", groups.iter().map(|group| &*group.id), notes);
+    groups.retain(|group| selection.has_group(&group.id) && group.id != SCHEDULE_GROUP);
     let read = stream::iter(&groups).map(async |ListedGroup { id, protocol_type, .. }| {
         let offsets = match is_stable {
             _ if protocol_type == "share" => return read_queue(link, id).await,
@@ -61,7 +62,7 @@ pub(super) async fn read(
             false => admin.group_offsets_now(id).await,
         };
         let offsets = offsets.map_err(fault)?.into_iter();
-        Ok((offsets.map(|(at, it)| ((id.clone(), at), Position::Offset(it))).collect(), 0))
+        Ok((offsets.map(|(at, offset)| ((id.clone(), at), Position::Offset(offset))).collect(), 0))
     });
     for (group, read) in groups.iter().zip(read.buffered(CONCURRENCY).collect::<Vec<_>>().await) {
         match read {
@@ -79,7 +80,8 @@ pub(super) async fn read(
 
 /// Also returns how many finished records the positions do not cover.
 async fn read_queue(link: &Link, group: &str) -> Result<(Positions, i64), Fault> {
-    let (admin, mut positions) = (link.admin().await?, Positions::new());
+    let admin = link.admin().await?;
+    let mut positions = Positions::new();
     let partitions =
         Vec::from_iter(admin.share_group_offsets(group).await.map_err(fault)?.into_keys());
     for topic in BTreeSet::from_iter(partitions.iter().map(|at| at.topic.to_string())) {
@@ -101,10 +103,12 @@ async fn read_starts(
 ) -> Result<(Positions, i64), Error> {
     let mut ends =
         admin.cluster().list_offsets(partitions, OffsetSpec::End, Isolation::ReadCommitted).await;
-    let (mut positions, mut uncovered) = (Positions::new(), 0i64);
+    let mut positions = Positions::new();
+    let mut uncovered = 0i64;
     for (at, found) in admin.share_group_offsets(group).await? {
         let ShareOffset { start_offset: Some(mut start @ 0..), lag, .. } = found? else { continue };
-        let end = ends.remove(&at).transpose()?.flatten().map_or(start, |it| it.offset.max(start));
+        let end =
+            ends.remove(&at).transpose()?.flatten().map_or(start, |end| end.offset.max(start));
         match lag {
             Some(0) => start = end,
             Some(lag @ 1..) => uncovered = uncovered.saturating_add((end - start - lag).max(0)),
@@ -122,5 +126,21 @@ pub(super) fn of_states(
     states: Vec<Option<PartitionState>>,
 ) -> Positions {
     let key = |index| (group.to_owned(), TopicPartition::new(topic, index));
-    (0..).zip(states).filter_map(|(index, it)| Some((key(index), Position::State(it?)))).collect()
+    (0..)
+        .zip(states)
+        .filter_map(|(index, state)| Some((key(index), Position::State(state?))))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn states_keep_their_partitions_when_an_earlier_one_has_none() {
+        let state = PartitionState { start_offset: 5, ..Default::default() };
+        let positions = of_states("g", "t", vec![None, Some(state.clone())]);
+        let key = ("g".to_owned(), TopicPartition::new("t", 1));
+        assert_eq!(positions, [(key, Position::State(state))].into());
+    }
 }

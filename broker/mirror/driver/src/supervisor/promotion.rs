@@ -13,7 +13,7 @@ type Topics<'a> = Vec<(&'a TopicImage, MirroredTopic)>;
 
 fn topics_in<'a>(image: &'a MetadataImage, mirror: &Mirror, state: MirrorState) -> Topics<'a> {
     let mut topics = image.mirrored_topics(mirror.id);
-    topics.retain(|(_, it)| it.state == state);
+    topics.retain(|(_, mirrored)| mirrored.state == state);
     topics
 }
 
@@ -24,10 +24,12 @@ pub(super) fn seal(partition: &PartitionImage) -> Option<&Seal> {
 /// The sealed partitions of these topics.
 fn sealed<'a>(topics: &Topics<'a>) -> (Vec<Wanted>, Vec<(&'a TopicImage, &'a PartitionImage)>) {
     let partitions = topics.iter().flat_map(|&(topic, mirrored)| {
-        let sealed = (0..).zip(&topic.partitions).filter(|(_, it)| seal(it).is_some());
-        sealed.map(move |(partition, it)| {
-            let (name, topic_id) = (topic.name.clone(), mirrored.source_id);
-            (Wanted { topic: name, topic_id, partition, epoch: None }, (topic, it))
+        let sealed =
+            (0..).zip(&topic.partitions).filter(|(_, partition)| seal(partition).is_some());
+        sealed.map(move |(partition, known)| {
+            let name = topic.name.clone();
+            let topic_id = mirrored.source_id;
+            (Wanted { topic: name, topic_id, partition, epoch: None }, (topic, known))
         })
     });
     partitions.unzip()
@@ -37,7 +39,10 @@ fn sealed<'a>(topics: &Topics<'a>) -> (Vec<Wanted>, Vec<(&'a TopicImage, &'a Par
 pub(super) fn is_due(image: &MetadataImage, mirror: &Mirror) -> bool {
     let topics = topics_in(image, mirror, MirrorState::Draining);
     (mirror.state == MirrorState::Draining || !topics.is_empty())
-        && topics.iter().flat_map(|(it, _)| &it.partitions).all(|it| seal(it).is_some())
+        && topics
+            .iter()
+            .flat_map(|(topic, _)| &topic.partitions)
+            .all(|partition| seal(partition).is_some())
 }
 
 /// Reads the source's ends after everything else, and has the controller compare them.
@@ -52,7 +57,7 @@ pub(super) async fn complete(scan: &Scan<'_>, locator: &mut Locator, notes: &mut
             }
         };
         let end = SourceEnd {
-            version: partition.mirror.as_ref().map_or(0, |it| it.version),
+            version: partition.mirror.as_ref().map_or(0, |mirrored| mirrored.version),
             leader_epoch: source.leader_epoch,
             high_watermark: source.high_watermark,
         };
@@ -73,7 +78,7 @@ pub(super) async fn written(
     mirror: &Mirror,
 ) -> Vec<TopicId> {
     let mut topics = topics_in(image, mirror, MirrorState::Promoted);
-    topics.retain(|(_, it)| it.watch == SourceWatch::Unchanged);
+    topics.retain(|(_, mirrored)| mirrored.watch == SourceWatch::Unchanged);
     let (wanted, partitions) = sealed(&topics);
     if wanted.is_empty() {
         return Vec::new();
@@ -81,7 +86,8 @@ pub(super) async fn written(
     let located = partitions.into_iter().zip(locator.locate(&wanted).await);
     let grown = located.filter_map(|((topic, partition), outcome)| {
         let seal = seal(partition)?;
-        let known_end = seal.source.map_or(0, |(_, end)| end).max(seal.copied_end);
+        let common_end = partition.mirror.as_ref()?.common_end()?;
+        let known_end = seal.source.map_or(0, |(_, end)| end).max(common_end);
         (outcome.ok()?.1.high_watermark > known_end).then_some(topic.id)
     });
     let mut grown: Vec<_> = grown.collect();
@@ -91,15 +97,16 @@ pub(super) async fn written(
 
 /// Records which sources have been written to. One that copies its topic from here grows rightly.
 pub(super) async fn watch(scan: &Scan<'_>, mut written: Vec<TopicId>, notes: &mut Notes) {
-    let (copies, mut topics) =
-        (scan.copies_at_source(), topics_in(scan.image, scan.mirror, MirrorState::Promoted));
-    topics.retain(|(topic, it)| {
-        it.watch != SourceWatch::Reversed && copies.contains_key(&*topic.name)
+    let copies = scan.copies_at_source();
+    let mut topics = topics_in(scan.image, scan.mirror, MirrorState::Promoted);
+    topics.retain(|(topic, mirrored)| {
+        mirrored.watch != SourceWatch::Reversed && copies.contains_key(&*topic.name)
     });
     let reversed: Vec<_> = topics.iter().map(|(topic, _)| topic.id).collect();
     written.retain(|id| !reversed.contains(id));
     for topic in written.iter().filter_map(|id| scan.image.topic_by_id(*id)) {
-        let (mirror, topic) = (&scan.mirror.name, &*topic.name);
+        let mirror = &scan.mirror.name;
+        let topic = &*topic.name;
         tracing::warn!(mirror, topic, "the source has records that the promoted topic lacks");
     }
     for (topics, watch) in [(reversed, SourceWatch::Reversed), (written, SourceWatch::Written)] {

@@ -20,10 +20,12 @@ pub(super) async fn read(
     let mut positions = Positions::new();
     for (topic, mirrored) in image.mirrored_topics(mirror.id) {
         let target = topic.configs.get(TARGET).filter(|_| mirrored.watch != SourceWatch::Reversed);
-        let Some(target) = target.filter(|it| !it.is_empty()) else { continue };
-        let target = image.topic(target).and_then(|it| it.mirror.as_ref());
-        let target = target.filter(|it| it.mirror == mirror.id).map(|it| it.state);
-        let (subject, state) = (format!("topic {}", shown(&topic.name)), mirrored.state);
+        let Some(target) = target.filter(|name| !name.is_empty()) else { continue };
+        let target = image.topic(target).and_then(|topic| topic.mirror.as_ref());
+        let target =
+            target.filter(|mirrored| mirrored.mirror == mirror.id).map(|mirrored| mirrored.state);
+        let subject = format!("topic {}", shown(&topic.name));
+        let state = mirrored.state;
         let query = SourceQuery::ScheduleStates { topic: topic.name.to_string() };
         let (is_paused, states): (bool, Vec<Option<PartitionState>>) =
             match link.query(&query).await {
@@ -32,19 +34,19 @@ pub(super) async fn read(
                 failed => {
                     let old =
                         "to copy the progress of its schedules, the source needs cluster version 8";
-                    notes.problem(subject, failed.err().map_or(old.into(), |it| it.reason));
+                    notes.problem(subject, failed.err().map_or(old.into(), |fault| fault.reason));
                     continue;
                 }
             };
         let has_pending = topic.partitions.iter().zip(&states).any(|(partition, progress)| {
-            let start = progress.as_ref().map_or(0, |it| it.start_offset);
+            let start = progress.as_ref().map_or(0, |progress| progress.start_offset);
             promotion::seal(partition).is_some_and(|seal| start < seal.copied_end)
         });
         if has_pending && !is_paused {
             let reason = "the source delivers its pending records too";
             notes.warn(&subject, format!("{reason}; set schedule.paused=true on the topic there"));
         }
-        let is_delivering = states.iter().flatten().any(|it| it.counts.retrying > 0);
+        let is_delivering = states.iter().flatten().any(|progress| progress.counts.retrying > 0);
         match (state, target) {
             (MirrorState::Promoted | MirrorState::FailingOver, _) => continue,
             // The source's further deliveries do not reach this cluster.

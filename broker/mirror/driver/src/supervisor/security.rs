@@ -24,45 +24,76 @@ const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 
 const LOOP: &str = "the source copies them from this cluster too, so a removed one could come back";
 
-/// The source's ACLs and its quotas; `None` for those that are not to be copied.
-pub(super) async fn read(
-    scan: &Scan<'_>,
-    notes: &mut Notes,
-) -> Result<[Option<Vec<Change>>; 2], Fault> {
-    let (admin, settings) = (scan.link.admin().await?, &scan.mirror.settings);
-    let is_looped = |is_skipped: fn(&MirrorSettings) -> bool| {
-        scan.reverse.iter().any(|it| it.state != MirrorState::Promoted && !is_skipped(&it.settings))
+/// The source's ACLs and quotas, as changes. `None` for a kind that is not to be copied.
+pub(super) struct Source {
+    pub(super) acls: Option<Vec<Change>>,
+    pub(super) quotas: Option<Vec<Change>>,
+}
+
+pub(super) async fn read(scan: &Scan<'_>, notes: &mut Notes) -> Result<Source, Fault> {
+    let acls = read_acls(scan, notes).await?;
+    let quotas = read_quotas(scan, notes).await?;
+    Ok(Source { acls, quotas })
+}
+
+/// Whether the source copies the same kind from this cluster.
+fn is_looped(scan: &Scan<'_>, is_skipped: fn(&MirrorSettings) -> bool) -> bool {
+    let mut copying = scan.reverse.iter().filter(|mirror| mirror.state != MirrorState::Promoted);
+    copying.any(|mirror| !is_skipped(&mirror.settings))
+}
+
+async fn read_acls(scan: &Scan<'_>, notes: &mut Notes) -> Result<Option<Vec<Change>>, Fault> {
+    let admin = scan.link.admin().await?;
+    let found = if scan.mirror.settings.skip_acls {
+        Ok(None)
+    } else if is_looped(scan, |settings| settings.skip_acls) {
+        Err(LOOP.to_owned())
+    } else {
+        optional(admin.acls().await)
     };
-    let acls = match settings.skip_acls {
-        true => Ok(None),
-        false if is_looped(|it| it.skip_acls) => Err(LOOP.to_owned()),
-        false => optional(admin.acls().await),
-    };
-    let quotas = match settings.skip_quotas {
-        true => Ok(None),
-        false if is_looped(|it| it.skip_quotas) => Err(LOOP.to_owned()),
-        false => optional(admin.quotas().await),
-    };
-    if let Ok(Some(_)) = acls {
-        compare_enforcement(scan, notes).await?;
+    match found {
+        Ok(Some(all)) => {
+            compare_enforcement(scan, notes).await?;
+            Ok(Some(all.into_iter().filter_map(|found| acl(found, notes)).collect()))
+        }
+        Ok(None) => Ok(None),
+        Err(reason) => {
+            notes.problem("ACLs", reason + "; fix that, or pass --skip-acls");
+            Ok(None)
+        }
     }
-    let acls = acls.map_err(|it| notes.problem("ACLs", it + "; fix that, or pass --skip-acls"));
-    let quotas =
-        quotas.map_err(|it| notes.problem("quotas", it + "; fix that, or pass --skip-quotas"));
-    let acls =
-        acls.ok().flatten().map(|all| all.into_iter().filter_map(|it| acl(it, notes)).collect());
-    let quotas = quotas.ok().flatten().map(|all| {
-        let all = all.iter().flat_map(|(entity, values)| values.iter().map(move |it| (entity, it)));
-        all.filter_map(|(entity, (key, value))| {
-            let change = quota(entity, key, *value);
-            if change.is_none() {
-                notes.warn(format!("quota {} of {entity}", shown(key)), "Synod has no such quota");
+}
+
+async fn read_quotas(scan: &Scan<'_>, notes: &mut Notes) -> Result<Option<Vec<Change>>, Fault> {
+    let admin = scan.link.admin().await?;
+    let found = if scan.mirror.settings.skip_quotas {
+        Ok(None)
+    } else if is_looped(scan, |settings| settings.skip_quotas) {
+        Err(LOOP.to_owned())
+    } else {
+        optional(admin.quotas().await)
+    };
+    let all = match found {
+        Ok(Some(all)) => all,
+        Ok(None) => return Ok(None),
+        Err(reason) => {
+            notes.problem("quotas", reason + "; fix that, or pass --skip-quotas");
+            return Ok(None);
+        }
+    };
+    let mut changes = Vec::new();
+    for (entity, values) in &all {
+        for (key, value) in values {
+            match quota(entity, key, *value) {
+                Some(change) => changes.push(change),
+                None => {
+                    let subject = format!("quota {} of {entity}", shown(key));
+                    notes.warn(subject, "Synod has no such quota");
+                }
             }
-            change
-        })
-        .collect()
-    });
-    Ok([acls, quotas])
+        }
+    }
+    Ok(Some(changes))
 }
 
 /// For a source that enforces ACLs, warns if the same ACLs allow something else here.
@@ -77,15 +108,18 @@ async fn compare_enforcement(scan: &Scan<'_>, notes: &mut Notes) -> Result<(), F
         let settings =
             scan.link.admin().await?.describe_config(&ConfigResource::Broker(broker.id)).await;
         // Kafka lists the setting only if it is set, and may hide its value.
-        allows =
-            settings.ok().and_then(|all| match all.iter().find(|it| it.name == ALLOW_EVERYONE) {
-                Some(setting) => setting.value.as_ref().map(|it| it.eq_ignore_ascii_case("true")),
+        allows = settings.ok().and_then(|all| {
+            match all.iter().find(|setting| setting.name == ALLOW_EVERYONE) {
+                Some(setting) => {
+                    setting.value.as_ref().map(|value| value.eq_ignore_ascii_case("true"))
+                }
                 None => Some(false),
-            });
+            }
+        });
     }
     if allows != Some(local.allow_without_rules) {
-        let (there, here) =
-            (allows.map_or("hidden".into(), |it| it.to_string()), local.allow_without_rules);
+        let there = allows.map_or("hidden".into(), |allows| allows.to_string());
+        let here = local.allow_without_rules;
         notes.warn("ACLs", format!("{ALLOW_EVERYONE} is {there} at the source, and {here} here"));
     }
     Ok(())
@@ -109,9 +143,8 @@ fn acl(acl: Acl, notes: &mut Notes) -> Option<Change> {
         );
         return None;
     }
-    if (acl.permission, acl.operation, &*acl.principal)
-        == (Permission::Deny, Operation::Write, "User:*")
-    {
+    let denies_writes = acl.permission == Permission::Deny && acl.operation == Operation::Write;
+    if denies_writes && &*acl.principal == "User:*" {
         let reason =
             "it is copied, so it will stop producers here too; remove it after the promotion";
         notes.warn(format!("ACL {acl}"), reason);
@@ -130,12 +163,13 @@ fn quota(source: &QuotaEntity, key: &str, value: f64) -> Option<Change> {
             Some(name) => Named::Name(name.into()),
         });
     }
-    let key = QuotaKey::ALL.into_iter().find(|it| it.name() == key)?;
+    let key = QuotaKey::ALL.into_iter().find(|known| known.name() == key)?;
     Some(Change::QuotaSet { entity, key, quota: Some(Quota::new(value)?) })
 }
 
 pub(super) async fn copy(scan: &Scan<'_>, notes: &mut Notes) -> Result<(), Fault> {
-    let ([acls, quotas], local) = (read(scan, notes).await?, scan.image.security());
+    let Source { acls, quotas } = read(scan, notes).await?;
+    let local = scan.image.security();
     let wanted = acls.iter().chain(&quotas).flatten();
     let kept: BTreeSet<u64> = wanted.clone().map(fingerprint).collect();
     let removals = local.changes().into_iter().filter_map(|change| match change {
@@ -150,13 +184,13 @@ pub(super) async fn copy(scan: &Scan<'_>, notes: &mut Notes) -> Result<(), Fault
         scan.mirror.copied.contains(&fingerprint) && !kept.contains(&fingerprint)
     });
     let mut changes: Vec<_> =
-        wanted.filter(|it| !local.holds(it)).cloned().chain(removals).collect();
+        wanted.filter(|change| !local.holds(change)).cloned().chain(removals).collect();
     if changes.is_empty() {
         return Ok(());
     }
     // A rule that allows must not be in force before one that denies.
     changes.sort_by_key(
-        |it| !matches!(it, Change::AclAdded(acl) if acl.permission == Permission::Deny),
+        |change| !matches!(change, Change::AclAdded(acl) if acl.permission == Permission::Deny),
     );
     scan.link.describe(&[]).await?;
     for changes in changes.chunks(CHANGE_COUNT) {
@@ -174,4 +208,18 @@ pub(super) async fn copy(scan: &Scan<'_>, notes: &mut Notes) -> Result<(), Fault
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn source_without_security_has_nothing_to_copy_but_a_rejected_request_is_a_problem() {
+        let failed = |code| {
+            optional::<()>(Err(Error::Broker { code, context: "".into(), message: "".into() }))
+        };
+        assert_eq!(failed(ErrorCode::SECURITY_DISABLED), Ok(None));
+        assert!(failed(ErrorCode::CLUSTER_AUTHORIZATION_FAILED).is_err());
+    }
 }

@@ -67,10 +67,12 @@ impl Patterns {
 
     /// `None` if the default applies.
     fn decide(&self, name: &str) -> Option<bool> {
-        let is_included = self.included.iter().chain(&self.whole).any(|it| it.is_match(name));
-        match self.excluded.iter().any(|it| it.is_match(name)) {
-            true => Some(false),
-            false => (is_included || !self.included.is_empty()).then_some(is_included),
+        let is_included =
+            self.included.iter().chain(&self.whole).any(|pattern| pattern.is_match(name));
+        if self.excluded.iter().any(|pattern| pattern.is_match(name)) {
+            Some(false)
+        } else {
+            (is_included || !self.included.is_empty()).then_some(is_included)
         }
     }
 
@@ -104,4 +106,12 @@ fn commas_separate_expressions_and_an_exclamation_mark_excludes() {
     ] {
         assert_eq!(Patterns::new(list).unwrap().decide(name), expected, "{list}: {name}");
     }
+}
+
+#[test]
+fn expression_that_matches_nothing_is_reported_by_its_number() {
+    let mut notes = Notes::default();
+    let patterns = Patterns::new("billing,typo,!audit").unwrap();
+    patterns.warn_of_unused("--topics", ["billing"].into_iter(), &mut notes);
+    assert_eq!(notes.warnings, ["--topics: expression 2 matches nothing at the source"]);
 }

@@ -7,26 +7,29 @@ use futures_util::{StreamExt, stream};
 use synod_client::cluster::Topic;
 use synod_mirror::Fault;
 use synod_node::controller::Ask;
+use synod_node::controller::queues::{QueueRequest, is_done};
 use synod_node::controller::request::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, ResourceChange,
 };
 use synod_node::groups::partition_state::is_reserved;
-use synod_node::kafka_config::ConfigView;
 use synod_node::kafka_config::group_config_table::group_key;
 use synod_node::kafka_config::topic_config_table::{SCHEDULE_PAUSED, topic_key};
-use synod_node::metadata::JOB_LEVEL;
+use synod_node::kafka_config::{ConfigView, schema_validation};
+use synod_node::metadata::{DEFINITION_LEVEL, JOB_LEVEL, TopicImage};
 use synod_node::text::shown;
 use synod_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
 };
 use synod_wire::mirror::MirrorState;
+use synod_wire::protection::{can_lose_records, guarded_settings};
+use synod_wire::queues::FINISHED_RETENTION;
 use synod_wire::schedule::TARGET;
 
 use super::positions::{CONCURRENCY, Position, Positions, subject};
 use super::{Notes, Scan, topics};
 use crate::link::fault;
 
-const COPIED: [&str; 18] = [
+const COPIED: [&str; 19] = [
     "cleanup.policy",
     "compression.gzip.level",
     "compression.lz4.level",
@@ -42,6 +45,7 @@ const COPIED: [&str; 18] = [
     "min.cleanable.dirty.ratio",
     "min.compaction.lag.ms",
     "retention.bytes",
+    "retention.finished.ms",
     "retention.ms",
     "schedule.target",
     "segment.ms",
@@ -63,7 +67,17 @@ pub(super) struct Described {
     pub(super) left_out: Vec<String>,
 }
 
-fn translate(settings: &[DescribeConfigsResourceResult], local: &ConfigView<'_>) -> Described {
+/// The names of the settings that topics get from the source.
+fn copied_names(scan: &Scan<'_>) -> Vec<&'static str> {
+    let of_schemas = schema_validation::SETTINGS.into_iter().filter(|_| scan.copies_validation);
+    COPIED.into_iter().chain(of_schemas).collect()
+}
+
+fn translate(
+    settings: &[DescribeConfigsResourceResult],
+    copied: &[&str],
+    local: &ConfigView<'_>,
+) -> Described {
     let mut described = Described::default();
     for setting in settings {
         let Some(value) = setting.value.as_ref().filter(|_| *setting.name != *SCHEDULE_PAUSED.name)
@@ -71,7 +85,7 @@ fn translate(settings: &[DescribeConfigsResourceResult], local: &ConfigView<'_>)
             continue;
         };
         let is_set = setting.config_source == SET_ON_TOPIC;
-        let key = topic_key(&setting.name).filter(|key| COPIED.contains(&key.name));
+        let key = topic_key(&setting.name).filter(|key| copied.contains(&key.name));
         match key.map(|key| (key, key.canonical(value))) {
             Some((key, Ok(value))) => {
                 if is_set || local.topic_default(key).value.as_ref() != Some(&value) {
@@ -91,11 +105,13 @@ pub(super) async fn describe<'a>(
     topics: &[&'a Topic],
     notes: &mut Notes,
 ) -> Result<Vec<(&'a Topic, Described)>, Fault> {
-    let (mut all, local) = (Vec::new(), scan.host.config_view(scan.image));
+    let mut all = Vec::new();
+    let local = scan.host.config_view(scan.image);
+    let copied = copied_names(scan);
     for topics in topics.chunks(TOPIC_COUNT) {
-        let resources = topics.iter().map(|it| DescribeConfigsResource {
+        let resources = topics.iter().map(|topic| DescribeConfigsResource {
             resource_type: TOPIC,
-            resource_name: (*it.name).into(),
+            resource_name: (*topic.name).into(),
             configuration_keys: None,
         });
         let request =
@@ -103,9 +119,9 @@ pub(super) async fn describe<'a>(
         let connection = scan.link.admin().await?.cluster().any_broker().await.map_err(fault)?;
         let results = connection.send(&request).await.map_err(fault)?.results;
         for topic in topics {
-            match results.iter().find(|it| *it.resource_name == *topic.name) {
+            match results.iter().find(|result| *result.resource_name == *topic.name) {
                 Some(found) if !found.error_code.is_error() => {
-                    let mut described = translate(&found.configs, &local);
+                    let mut described = translate(&found.configs, &copied, &local);
                     // Older brokers would run the scheduler on the copy.
                     if !scan.image.has_level(JOB_LEVEL)
                         && described.overrides.remove(TARGET).is_some()
@@ -113,10 +129,13 @@ pub(super) async fn describe<'a>(
                         let reason = format!("copying {TARGET} needs cluster version {JOB_LEVEL}");
                         notes.problem(format!("topic {}", shown(&topic.name)), reason);
                     }
+                    if !scan.image.has_level(DEFINITION_LEVEL) {
+                        described.overrides.remove(FINISHED_RETENTION);
+                    }
                     all.push((*topic, described));
                 }
                 found => {
-                    let code = found.map_or("no response", |it| it.error_code.name());
+                    let code = found.map_or("no response", |result| result.error_code.name());
                     let reason = format!("cannot read its settings at the source ({code})");
                     notes.problem(format!("topic {}", shown(&topic.name)), reason);
                 }
@@ -128,79 +147,130 @@ pub(super) async fn describe<'a>(
 
 pub(super) async fn copy(scan: &Scan<'_>, notes: &mut Notes) -> Result<(), Fault> {
     let sources: Vec<_> = scan.copied().into_iter().map(|(_, source)| source).collect();
+    let copied = copied_names(scan);
     let mut resources = Vec::new();
     for (topic, Described { mut overrides, .. }) in describe(scan, &sources, notes).await? {
         let Some(local) = scan.image.topic(&topic.name) else { continue };
+        if local.has_record_protection() {
+            keep_retention(local, &scan.host.config_view(scan.image), &mut overrides, notes);
+        }
         let is_sealing = local.mirror_state() == Some(MirrorState::Draining);
         if is_sealing && overrides.get(TARGET) != local.configs.get(TARGET) {
             notes
                 .problem(format!("topic {}", shown(&topic.name)), "its schedule is not copied yet");
         }
         // A pause from before a reversal ends, so that the topic delivers after its promotion.
-        let changes = COPIED.iter().chain([&SCHEDULE_PAUSED.name]).filter_map(|name| {
+        let changes = copied.iter().chain([&SCHEDULE_PAUSED.name]).filter_map(|name| {
             let value = overrides.remove(name);
-            let is_same = value.as_deref() == local.configs.get(*name).map(|it| &**it);
+            let is_same = value.as_deref() == local.configs.get(*name).map(|value| &**value);
             let operation = value.map_or(ConfigOperation::Delete, ConfigOperation::Set);
             (!is_same).then(|| ConfigChange { name: (*name).into(), operation })
         });
-        let (resource, changes) =
-            (ConfigResource::Topic(topic.name.to_string()), changes.collect());
+        let resource = ConfigResource::Topic(topic.name.to_string());
+        let changes = changes.collect();
         resources.push((&*topic.name, ResourceChange { resource, replace: false, changes }));
     }
-    resources.retain(|(_, it)| !it.changes.is_empty());
+    resources.retain(|(_, resource)| !resource.changes.is_empty());
     for chunk in resources.chunks(TOPIC_COUNT) {
-        let resources = chunk.iter().map(|(_, it)| it.clone()).collect();
+        let resources = chunk.iter().map(|(_, resource)| resource.clone()).collect();
         let ask = Ask::AlterConfigs(AlterConfigs { resources, validate_only: false });
         topics::ask(scan, ask, chunk.iter().map(|(name, _)| *name), notes).await;
     }
     Ok(())
 }
 
+/// Leaves out the changes that the controller would reject for a protected topic, so that they hold
+/// up neither the other settings nor a promotion.
+fn keep_retention(
+    local: &TopicImage,
+    view: &ConfigView<'_>,
+    overrides: &mut BTreeMap<&'static str, String>,
+    notes: &mut Notes,
+) {
+    for name in guarded_settings().filter(|name| COPIED.contains(name)) {
+        let Some(own) = local.configs.get(name) else { continue };
+        let default = || view.topic_default(topic_key(name)?).value;
+        let mut value = overrides.remove(name).or_else(default).unwrap_or_default();
+        if can_lose_records(name, own, &value) {
+            let reason = format!("{name}={value} is not copied, because of record.protection");
+            notes.warn(format!("topic {}", shown(&local.name)), reason);
+            value.clone_from(own);
+        }
+        overrides.insert(name, value);
+    }
+}
+
 /// The share groups that use a topic which is being copied.
 pub(super) fn queues(scan: &Scan<'_>, positions: &Positions) -> BTreeSet<String> {
     let copied = BTreeSet::from_iter(scan.copied().into_iter().map(|(topic, _)| &*topic.name));
-    let states = positions.iter().filter(|(_, it)| matches!(it, Position::State(_))).map(|it| it.0);
+    let states = positions.iter().filter(|(_, position)| matches!(position, Position::State(_)));
+    let states = states.map(|(key, _)| key);
     let used = states.filter(|(group, at)| !is_reserved(group) && copied.contains(&*at.topic));
     used.map(|(group, _)| group.clone()).collect()
 }
 
-/// Replaces the configs of these groups with those that they set at the source.
+/// Gives these groups the configs that they set at the source, and its definitions of their queues.
 pub(super) async fn copy_queues(
     scan: &Scan<'_>,
     groups: BTreeSet<String>,
     notes: &mut Notes,
 ) -> Result<(), Fault> {
     let admin = scan.link.admin().await?;
+    let definitions = if !groups.is_empty() && scan.image.has_level(DEFINITION_LEVEL) {
+        admin.queue_definitions(None).await.map_err(fault)?
+    } else {
+        BTreeMap::new()
+    };
     let read = stream::iter(groups).map(async |group| (admin.group_configs(&group).await, group));
     for (configs, group) in read.buffered(CONCURRENCY).collect::<Vec<_>>().await {
-        let failed =
-            |error| notes.problem(subject(&group), format!("cannot read its configs: {error}"));
-        let (Ok(configs), mut wanted) = (configs.map_err(failed), BTreeMap::new()) else {
-            continue;
+        let configs = match configs {
+            Ok(configs) => configs,
+            Err(error) => {
+                notes.problem(subject(&group), format!("cannot read its configs: {error}"));
+                continue;
+            }
         };
-        for config in configs.into_iter().filter(|it| !it.is_default) {
-            match group_key(&config.name).and_then(|key| key.canonical(config.value.as_ref()?).ok())
-            {
+        let mut wanted = BTreeMap::new();
+        for config in configs.into_iter().filter(|config| !config.is_default) {
+            let key = group_key(&config.name);
+            match key.and_then(|key| key.canonical(config.value.as_ref()?).ok()) {
                 Some(value) => drop(wanted.insert(config.name, value)),
                 None => {
                     notes.warn(subject(&group), format!("{} is not copied", shown(&config.name)))
                 }
             }
         }
-        if scan.image.group_configs(&group).iter().eq(&wanted) {
-            continue;
-        }
-        let set = |(name, value)| ConfigChange { name, operation: ConfigOperation::Set(value) };
-        let (resource, changes) =
-            (ConfigResource::Group(group.clone()), wanted.into_iter().map(set).collect());
-        let resources = vec![ResourceChange { resource, replace: true, changes }];
-        let outcomes = scan
-            .host
-            .ask(Ask::AlterConfigs(AlterConfigs { resources, validate_only: false }))
-            .await;
+        let request = match definitions.get(&group) {
+            Some(source) => {
+                copy_definition(scan, QueueRequest::Copy(Box::new(source.clone()), wanted))
+            }
+            None => replace_configs(scan, &group, wanted),
+        };
+        let Some(request) = request else { continue };
+        let outcomes = scan.host.ask(request).await;
         if let Err(error) = outcomes.and_then(Result::<(), _>::from_iter) {
             notes.problem(subject(&group), error.message);
         }
     }
     Ok(())
+}
+
+/// `None` if the queue already is as the source's.
+fn copy_definition(scan: &Scan<'_>, request: QueueRequest) -> Option<Ask> {
+    let is_done = is_done(&request, &scan.host.config_view(scan.image));
+    (!is_done).then_some(Ask::Queue(request))
+}
+
+/// `None` if the group already has exactly these configs.
+fn replace_configs(scan: &Scan<'_>, group: &str, wanted: BTreeMap<String, String>) -> Option<Ask> {
+    if scan.image.group_configs(group).iter().eq(&wanted) {
+        return None;
+    }
+    let set = |(name, value)| ConfigChange { name, operation: ConfigOperation::Set(value) };
+    let resources = vec![ResourceChange {
+        resource: ConfigResource::Group(group.into()),
+        replace: true,
+        changes: wanted.into_iter().map(set).collect(),
+    }];
+    Some(Ask::AlterConfigs(AlterConfigs { resources, validate_only: false }))
 }

@@ -30,48 +30,58 @@ pub(super) struct Plan<'a> {
 impl Scan<'_> {
     /// The source's topic from which a local one is or was copied by this mirror.
     pub(super) fn source_of(&self, local: &TopicImage) -> Option<&Topic> {
-        let mirrored = local.mirror.as_ref().filter(|it| it.mirror == self.mirror.id)?;
+        let mirrored =
+            local.mirror.as_ref().filter(|mirrored| mirrored.mirror == self.mirror.id)?;
         let topic = self.source.topic(&local.name)?;
         [[0; 16], topic.id.0].contains(&mirrored.source_id.bytes()).then_some(topic)
     }
 
     /// The local topics that are being copied, each with its source.
     pub(super) fn copied(&self) -> Vec<(&TopicImage, &Topic)> {
-        let topics = self.image.topics().filter(|it| it.mirror_state().is_some());
-        topics.filter_map(|it| Some((&**it, self.source_of(it)?))).collect()
+        let topics = self.image.topics().filter(|topic| topic.mirror_state().is_some());
+        topics.filter_map(|local| Some((&**local, self.source_of(local)?))).collect()
     }
 
     /// The source's copies of this cluster's topics, by name.
     pub(super) fn copies_at_source(&self) -> BTreeMap<&str, &MirroredTopicStatus> {
-        let copies = self.reverse.iter().flat_map(|it| &it.topics).filter(|copy| {
+        let copies = self.reverse.iter().flat_map(|mirror| &mirror.topics).filter(|copy| {
             self.image.topic_id(&copy.name).is_some_and(|id| id.to_string() == copy.source_topic_id)
         });
-        copies.map(|it| (it.name.as_str(), it)).collect()
+        copies.map(|copy| (copy.name.as_str(), copy)).collect()
     }
 }
 
 pub(super) fn plan<'a>(scan: &'a Scan<'_>, notes: &mut Notes) -> Plan<'a> {
-    let (mut plan, copies) = (Plan::default(), scan.copies_at_source());
+    let mut plan = Plan::default();
+    let copies = scan.copies_at_source();
     scan.selection.topics.warn_of_unused(
         "--topics",
-        scan.source.topics().map(|it| &*it.name),
+        scan.source.topics().map(|topic| &*topic.name),
         notes,
     );
-    let selected = scan.source.topics().filter(|it| scan.selection.has_topic(it));
-    for topic in selected.filter(|it| !scan.mirror.excluded.contains(&*it.name)) {
+    let selected = scan.source.topics().filter(|topic| scan.selection.has_topic(topic));
+    for topic in selected.filter(|topic| !scan.mirror.excluded.contains(&*topic.name)) {
         let Some(local) = scan.image.topic(&topic.name) else {
             plan.new.push(topic);
             continue;
         };
         let reason = match copies.get(&*topic.name) {
-            _ if local.mirror.as_ref().is_some_and(|it| it.mirror == scan.mirror.id) => continue,
+            _ if local
+                .mirror
+                .as_ref()
+                .is_some_and(|mirrored| mirrored.mirror == scan.mirror.id) =>
+            {
+                continue;
+            }
             Some(copy) if copy.state != MirrorState::Promoted => {
                 "the source copies it from this cluster, so this would be a loop; promote it there \
                  first, or leave it out with --exclude-topics"
             }
             Some(copy) if scan.mirror.settings.reverse => {
                 let shared = copy.partitions.iter();
-                let shared = shared.map(|it| (it.end.unwrap_or(0), it.synced_ms.unwrap_or(0)));
+                let shared = shared.map(|partition| {
+                    (partition.end.unwrap_or(0), partition.synced_ms.unwrap_or(0))
+                });
                 plan.reversed.push((topic, local.id, shared.collect()));
                 continue;
             }
@@ -92,7 +102,8 @@ pub(super) async fn copy(scan: &Scan<'_>, notes: &mut Notes) -> Result<(), Fault
     let Plan { new, reversed } = plan(scan, notes);
     let mut added = Vec::new();
     for (topic, described) in settings::describe(scan, &new, notes).await? {
-        let configs = described.overrides.into_iter().map(|(name, it)| (name.into(), Some(it)));
+        let configs =
+            described.overrides.into_iter().map(|(name, value)| (name.into(), Some(value)));
         let id = random_topic_id().map_err(Fault::passing)?;
         let new = NewTopic {
             partition_count: Some(topic.partitions.len().try_into().unwrap_or(i32::MAX)),
@@ -110,20 +121,23 @@ pub(super) async fn copy(scan: &Scan<'_>, notes: &mut Notes) -> Result<(), Fault
     }
     for topics in added.chunks(TOPIC_COUNT) {
         let request = MirrorRequest::AddTopics(scan.mirror.id, topics.to_vec());
-        let names = topics.iter().map(|it| it.topic.name.as_str());
+        let names = topics.iter().map(|added| added.topic.name.as_str());
         ask(scan, Ask::Mirrors(request), names, notes).await;
     }
-    let grown =
-        scan.copied().into_iter().filter(|(own, it)| it.partitions.len() > own.partitions.len());
-    let grown = grown.map(|(_, it)| MorePartitions {
-        name: it.name.to_string(),
-        count: it.partitions.len().try_into().unwrap_or(i32::MAX),
+    let grown = scan
+        .copied()
+        .into_iter()
+        .filter(|(own, source)| source.partitions.len() > own.partitions.len());
+    let grown = grown.map(|(_, source)| MorePartitions {
+        name: source.name.to_string(),
+        count: source.partitions.len().try_into().unwrap_or(i32::MAX),
         assignments: None,
     });
     for topics in grown.collect::<Vec<_>>().chunks(TOPIC_COUNT) {
         let more = CreatePartitions { topics: topics.to_vec(), validate_only: false };
         let request = MirrorRequest::AddPartitions(scan.mirror.id, more);
-        ask(scan, Ask::Mirrors(request), topics.iter().map(|it| it.name.as_str()), notes).await;
+        ask(scan, Ask::Mirrors(request), topics.iter().map(|topic| topic.name.as_str()), notes)
+            .await;
     }
     Ok(())
 }

@@ -22,6 +22,7 @@ pub struct MemoryConfig {
     pub transactional_ids: ByteSize,
     pub open_transactions: ByteSize,
     pub queues: ByteSize,
+    pub schemas: ByteSize,
     pub acls: ByteSize,
     /// Series of topics, partitions and groups in one `/metrics` response.
     pub metrics: ByteSize,
@@ -39,6 +40,7 @@ impl MemoryConfig {
             transactional_ids: share(8),
             open_transactions: share(32),
             queues: share(16),
+            schemas: share(8),
             acls: share(32),
             metrics: share(32).min(ByteSize(32 * MIB)),
         }
@@ -81,6 +83,7 @@ impl Config {
             ("memory.transactional_ids", &mut memory.transactional_ids, shares.transactional_ids),
             ("memory.open_transactions", &mut memory.open_transactions, shares.open_transactions),
             ("memory.queues", &mut memory.queues, shares.queues),
+            ("memory.schemas", &mut memory.schemas, shares.schemas),
             ("memory.acls", &mut memory.acls, shares.acls),
             ("memory.metrics", &mut memory.metrics, shares.metrics),
         ] {

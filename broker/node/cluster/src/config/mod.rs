@@ -5,6 +5,8 @@ mod kv;
 mod memory;
 mod object_store;
 mod protection;
+mod registry;
+mod required_claims;
 mod security;
 mod sqs;
 mod transactions;
@@ -18,6 +20,8 @@ pub use groups::GroupConfig;
 pub use kv::KvConfig;
 pub use memory::MemoryConfig;
 pub use object_store::{BackupConfig, ObjectStoreConfig};
+pub use registry::RegistryConfig;
+pub use required_claims::{RequiredClaim, RequiredClaims};
 pub use security::{
     AclConfig, AuditConfig, ConsoleConfig, HttpConfig, ListenerConfig, OAuthConfig, PeersConfig,
     SaslConfig, TlsConfig,
@@ -27,7 +31,7 @@ use synod_wire::security::Protocol;
 pub use transactions::TransactionConfig;
 pub use units::{
     ByteSize, ClientAuth, Cluster, HostPort, LogFormat, LogLevel, NotAValue, PeerTls,
-    ReplicaSelector, Seed, Voter, WalBypass, parse_duration, show_duration,
+    ReplicaSelector, Seed, StoreAccess, Voter, WalBypass, parse_duration, show_duration,
 };
 
 /// Everything an operator can set.
@@ -56,6 +60,9 @@ pub struct Config {
     /// Where the SQS API is served. `None`: nowhere.
     pub sqs_listen: Option<HostPort>,
     pub sqs: SqsConfig,
+    /// Where the schema registry's REST API is served. `None`: nowhere.
+    pub registry_listen: Option<HostPort>,
+    pub registry: RegistryConfig,
     pub object_store: ObjectStoreConfig,
     pub backup: BackupConfig,
     /// The brokers that found the cluster, identical on each; any other broker joins through them.
@@ -195,6 +202,8 @@ impl Default for Config {
             kv_listen: None,
             sqs_listen: None,
             sqs: SqsConfig::default(),
+            registry_listen: None,
+            registry: RegistryConfig::default(),
             object_store: ObjectStoreConfig::default(),
             backup: BackupConfig::default(),
             cluster: None,
@@ -418,6 +427,11 @@ impl Config {
         }
         if self.sqs.tls && self.tls.certificate.is_none() {
             problems.push(("sqs.tls", "false, unless tls.certificate is set".into()));
+        }
+        let lacks_certificate =
+            |port: ListenerConfig| port.protocol.has_tls() && port.tls.certificate.is_none();
+        if self.registry_listener().is_some_and(lacks_certificate) {
+            problems.push(("registry.tls", "false, unless tls.certificate is set".into()));
         }
         problems.extend(self.check_console());
         problems.extend(self.check_object_store().map(|(key, expected)| (key, expected.into())));

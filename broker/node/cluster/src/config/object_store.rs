@@ -1,21 +1,28 @@
 //! The settings of the object store and of backups.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::Config;
+use super::{ByteSize, Config, StoreAccess};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObjectStoreConfig {
     pub url: Option<Box<str>>,
     pub endpoint_url: Option<Box<str>>,
     pub region: Option<String>,
+    pub virtual_hosted: bool,
+    pub upload_checksum: bool,
+    pub server_side_encryption: Option<Box<str>>,
+    pub kms_key_id: Option<Box<str>>,
+    pub proxy_url: Option<Box<str>>,
     pub credentials_file: Option<PathBuf>,
     /// `environment` or `instance`.
     pub credentials_source: Option<String>,
     pub ca_file: Option<PathBuf>,
     pub upload_interval: Duration,
     pub cleanup_interval: Duration,
+    pub cleanup_grace_period: Duration,
+    pub access: StoreAccess,
 }
 
 impl Default for ObjectStoreConfig {
@@ -24,13 +31,60 @@ impl Default for ObjectStoreConfig {
             url: None,
             endpoint_url: None,
             region: None,
+            virtual_hosted: false,
+            upload_checksum: true,
+            server_side_encryption: None,
+            kms_key_id: None,
+            proxy_url: None,
             credentials_file: None,
             credentials_source: None,
             ca_file: None,
             upload_interval: Duration::from_secs(600),
             cleanup_interval: Duration::from_secs(6 * 3600),
+            cleanup_grace_period: Duration::from_secs(86_400),
+            access: StoreAccess::Full,
         }
     }
+}
+
+impl ObjectStoreConfig {
+    /// The directory of a `file://` store.
+    pub fn directory(&self) -> Option<&Path> {
+        self.url.as_deref()?.strip_prefix("file://").map(Path::new)
+    }
+
+    /// Rejects an option that is invalid, or that the store at `url` would ignore.
+    fn check_options(&self, url: &str) -> Option<(&'static str, &'static str)> {
+        let is_s3 = url.starts_with("s3://");
+        let encryption = self.server_side_encryption.as_deref();
+        let uses_kms = matches!(encryption, Some("aws:kms" | "aws:kms:dsse"));
+        let is_plaintext = self.endpoint_url.as_ref().is_some_and(|it| it.starts_with("http://"));
+        let is_proxy = |url: &str| url.starts_with("http://") && url.matches('@').count() <= 1;
+        if self.virtual_hosted && !is_s3 {
+            Some(("object_store.virtual_hosted", "false, unless the store is s3://"))
+        } else if self.virtual_hosted && self.endpoint_url.as_deref().is_some_and(has_ip_address) {
+            Some(("object_store.virtual_hosted", "false, unless endpoint_url has a host name"))
+        } else if encryption.is_some() && !is_s3 {
+            Some(("object_store.server_side_encryption", "no value, unless the store is s3://"))
+        } else if encryption.is_some_and(|it| it != "AES256") && !uses_kms {
+            Some(("object_store.server_side_encryption", "AES256, aws:kms or aws:kms:dsse"))
+        } else if self.kms_key_id.is_some() && !uses_kms {
+            let expected = "no value, unless server_side_encryption is aws:kms or aws:kms:dsse";
+            Some(("object_store.kms_key_id", expected))
+        } else if self.proxy_url.as_deref().is_some_and(|it| !is_proxy(it)) {
+            let expected = "http://[USER:PASSWORD@]HOST:PORT, with percent-encoded credentials";
+            Some(("object_store.proxy_url", expected))
+        } else if self.proxy_url.is_some() && (is_plaintext || self.directory().is_some()) {
+            Some(("object_store.proxy_url", "no value, unless the store uses HTTPS"))
+        } else {
+            None
+        }
+    }
+}
+
+fn has_ip_address(url: &str) -> bool {
+    let authority = url.split('/').nth(2).unwrap_or_default();
+    authority.starts_with('[') || !authority.contains(char::is_alphabetic)
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,12 +92,21 @@ pub struct BackupConfig {
     /// Zero: no scheduled backups.
     pub interval: Duration,
     pub retention: Duration,
+    /// Zero: scheduled backups are not verified.
+    pub verify_size_per_day: ByteSize,
     pub restore: Option<Box<str>>,
+    pub restore_skip_corrupt: bool,
 }
 
 impl Default for BackupConfig {
     fn default() -> Self {
-        Self { interval: Duration::ZERO, retention: Duration::from_secs(7 * 86_400), restore: None }
+        Self {
+            interval: Duration::ZERO,
+            retention: Duration::from_secs(7 * 86_400),
+            verify_size_per_day: ByteSize(100 << 30),
+            restore: None,
+            restore_skip_corrupt: false,
+        }
     }
 }
 
@@ -67,8 +130,10 @@ impl Config {
             })
         };
         let source = store.credentials_source.as_deref();
-        if let Some(path) = url.strip_prefix("file://").filter(|it| it.starts_with('/')) {
-            let is_inside = |dir| std::path::Path::new(path).starts_with(dir);
+        if let Some(problem) = store.check_options(url) {
+            Some(problem)
+        } else if let Some(path) = store.directory().filter(|it| it.is_absolute()) {
+            let is_inside = |dir| path.starts_with(dir);
             std::path::absolute(&self.data_dir)
                 .is_ok_and(is_inside)
                 .then_some(("object_store.url", "a directory outside data_dir"))

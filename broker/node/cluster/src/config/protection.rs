@@ -1,4 +1,5 @@
-//! Finds the ports that lack a protection which another port of the broker has.
+//! Finds the ports that lack a protection which another port of the broker has, or that are open to
+//! every account of an identity provider.
 
 use super::{ClientAuth, Config, HostPort, ListenerConfig, PeerTls};
 
@@ -23,7 +24,8 @@ impl Port {
 }
 
 impl Config {
-    /// One sentence, without a semicolon, for each port that is less protected than another.
+    /// One sentence, without a semicolon, for each port that is less protected than another,
+    /// or than its authentication suggests.
     pub fn less_protected_ports(&self) -> Vec<String> {
         let ports = self.ports();
         let is_usual = |index: usize| ports.iter().any(|port| port.enforces[index]);
@@ -38,7 +40,24 @@ impl Config {
                 )
             })
         };
-        ports.iter().filter_map(describe).collect()
+        ports.iter().filter_map(describe).chain(self.listeners_open_to_any_account()).collect()
+    }
+
+    fn listeners_open_to_any_account(&self) -> impl Iterator<Item = String> {
+        let allows_by_default = !self.acl.enabled || self.acl.allow_without_rules;
+        let (resources, remedy) = match self.acl.enabled {
+            true => ("resources without ACLs", "acl.allow_if_no_acl_found = false"),
+            false => ("the cluster", "acl.enabled = true"),
+        };
+        let open = self.listeners.iter().filter(move |listener| {
+            allows_by_default && listener.has_oauth() && listener.oauth.required_claims.is_none()
+        });
+        open.map(move |ListenerConfig { name, .. }| {
+            format!(
+                "listener {name} gives every account of oauth.issuer full access to {resources}: \
+                 set oauth.required_claims, or {remedy}"
+            )
+        })
     }
 
     fn ports(&self) -> Vec<Port> {
@@ -72,15 +91,39 @@ impl Config {
             enforces: [self.sqs.tls, authenticates],
             settings: "sqs.tls and console.allow_anonymous",
         }));
+        ports.extend(self.registry_listener().map(|listener| Port {
+            name: "the schema registry's port".into(),
+            address: listener.address,
+            enforces: [listener.protocol.has_tls(), self.registry_needs_login()],
+            settings: "registry.tls and registry.allow_anonymous",
+        }));
         ports
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use synod_wire::security::Protocol;
+    use synod_wire::security::{Mechanism, Protocol};
 
     use super::*;
+
+    #[test]
+    fn oauth_listener_is_reported_unless_claims_or_acls_restrict_it() {
+        for (required, has_acls, allows_without_acls, expected) in [
+            ("", false, false, 1),
+            ("", true, true, 1),
+            ("", true, false, 0),
+            ("roles=kafka", false, false, 0),
+        ] {
+            let mut config = Config::default();
+            config.sasl.mechanisms = vec![Mechanism::OAuthBearer];
+            config.oauth.required_claims = required.parse().ok();
+            config.acl.enabled = has_acls;
+            config.acl.allow_without_rules = allows_without_acls;
+            config.listeners = vec![config.as_listener("IN", Protocol::SaslSsl)];
+            assert_eq!(config.listeners_open_to_any_account().count(), expected);
+        }
+    }
 
     #[test]
     fn port_is_reported_for_each_protection_that_only_other_ports_have() {

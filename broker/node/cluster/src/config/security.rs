@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use synod_wire::security::{Mechanism, Protocol, ScramMechanism};
 
-use super::{ClientAuth, HostPort, LogFormat, LogLevel, PeerTls};
+use super::{ClientAuth, HostPort, LogFormat, LogLevel, PeerTls, RequiredClaims};
 
 /// A port for Kafka's clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +39,8 @@ pub struct TlsConfig {
     pub authority: Option<PathBuf>,
     pub client_auth: ClientAuth,
     pub principal_rules: Box<str>,
+    /// The key to use of a store with several. `None`: the most suitable one.
+    pub key_alias: Option<Box<str>>,
     /// Each is a password or `file:PATH`.
     pub keystore_password: Option<Box<str>>,
     pub key_password: Option<Box<str>>,
@@ -66,6 +68,10 @@ pub struct OAuthConfig {
     pub allow_missing_audience: bool,
     pub subject_claim: Box<str>,
     pub groups_claim: Option<Box<str>>,
+    /// Whether a token without `groups_claim` is in no group, instead of in unknown groups.
+    pub allow_missing_groups: bool,
+    pub allow_unverified_email: bool,
+    pub required_claims: Option<RequiredClaims>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -134,6 +140,7 @@ impl Default for TlsConfig {
             authority: None,
             client_auth,
             principal_rules,
+            key_alias: None,
             keystore_password: None,
             key_password: None,
             truststore_password: None,
@@ -161,6 +168,9 @@ impl Default for OAuthConfig {
             allow_missing_audience: false,
             subject_claim,
             groups_claim: None,
+            allow_missing_groups: false,
+            allow_unverified_email: false,
+            required_claims: None,
         }
     }
 }

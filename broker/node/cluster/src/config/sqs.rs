@@ -7,6 +7,7 @@ use super::{ClientAuth, Config, ListenerConfig};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SqsConfig {
     pub tls: bool,
+    pub encrypted_disks: bool,
 }
 
 impl Config {

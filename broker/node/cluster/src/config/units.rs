@@ -359,6 +359,18 @@ words! {
 }
 
 words! {
+    /// What the brokers may do in the object store.
+    StoreAccess {
+        /// Read, list, write and delete.
+        Full = "full",
+        /// Read, list and write.
+        NoDelete = "no-delete",
+        /// Read and list.
+        ReadOnly = "read-only"
+    }
+}
+
+words! {
     /// When the larger of the small syncs go to their segments, and not to the shared WAL.
     WalBypass {
         /// While a network volume is at the limit of its bandwidth.

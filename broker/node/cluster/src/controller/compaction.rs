@@ -5,7 +5,7 @@ use crate::controller::request::{CompactionReport, DueCompaction, LedPartition};
 use crate::kafka_config::topic_config_table::topic_key;
 use crate::metadata::error::AdminError;
 use crate::metadata::record::COMPACTION_LEVEL;
-use crate::metadata::{CompactionImage, MetadataImage, MetadataRecord};
+use crate::metadata::{CompactionImage, MetadataImage, MetadataRecord, TopicId, is_internal};
 use crate::planted::{PlantedBug, is_planted};
 
 /// Takes in which replicas have compacted their logs, and decides the next compactions that leaders
@@ -29,7 +29,7 @@ pub fn compact(
             records.push(MetadataRecord::CompactionDone { topic, partition, broker, time_ms });
         }
     }
-    if image.catalog().state.job.as_ref().is_some_and(|it| it.holds_compaction) {
+    if image.catalog().holds_compaction() {
         return (records, Ok(()));
     }
     for DueCompaction { led, end } in &report.due {
@@ -43,7 +43,7 @@ pub fn compact(
             let live = known.hosts().filter(|host| image.is_live(*host));
             last.end >= *end || !last.is_done_by(&live.collect::<Vec<_>>())
         });
-        if is_in_progress {
+        if is_in_progress || is_paused(image, topic) {
             continue;
         }
         let retention_ms = retention_ms(image, context, topic);
@@ -65,14 +65,18 @@ pub fn compact(
 }
 
 /// The topic's `delete.retention.ms`.
-fn retention_ms(
-    image: &MetadataImage,
-    context: &ControllerContext,
-    topic: crate::metadata::TopicId,
-) -> i64 {
+fn retention_ms(image: &MetadataImage, context: &ControllerContext, topic: TopicId) -> i64 {
     let (key, topic) = (topic_key("delete.retention.ms"), image.stored_topic(topic));
     let value = key.zip(topic).and_then(|(key, topic)| {
         context.configs(image).topic_setting(key, topic).value?.parse().ok()
     });
     value.unwrap_or(i64::MAX)
+}
+
+/// After a restore, the default policy may differ from that of the old cluster.
+fn is_paused(image: &MetadataImage, topic: TopicId) -> bool {
+    let has_own_policy = image.stored_topic(topic).is_some_and(|topic| {
+        is_internal(&topic.name) || topic.configs.contains_key("cleanup.policy")
+    });
+    image.catalog().is_retention_paused() && !has_own_policy
 }

@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use synod_wire::protection::{is_protection, survives_omission};
+
 use super::ControllerContext;
 use super::archive::check_tiering;
 use super::create_topics::{unknown_topic_config, validate_topic_name};
-use super::deletion_protection::check_protection;
+use super::deletion_protection::enforce_protection;
 use super::draft::Draft;
 use super::group_configs::group_records;
 use super::operations::check_sole_maintenance;
@@ -79,6 +81,12 @@ fn resource_records(
     for change in &change.changes {
         apply(&mut after, scope, change, &view)?;
     }
+    if change.replace && before.iter().chain(&after).any(|(name, it)| is_protection(name, it)) {
+        let is_omitted = |name: &str| change.changes.iter().all(|it| it.name != name);
+        let kept =
+            before.iter().filter(|(name, it)| is_omitted(name) && survives_omission(name, it));
+        after.extend(kept.map(|(name, value)| (name.clone(), value.clone())));
+    }
     if let ConfigScope::Broker(id) = scope
         && after.get(MAINTENANCE).is_some_and(|value| value == "true")
         && !image.is_in_maintenance(id)
@@ -93,9 +101,9 @@ fn resource_records(
         after.get(name).cloned().or_else(|| inherited(scope, name, key, &view))
     })?;
     if let ConfigResource::Topic(name) = &change.resource {
+        enforce_protection(&view, name, &mut after)?;
         check_schedule(image, name, &after)?;
         check_tiering(image, name, &after, context)?;
-        check_protection(image, &after)?;
     }
     let removed = before.keys().filter(|name| !after.contains_key(*name));
     let removed =

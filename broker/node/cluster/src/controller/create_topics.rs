@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::archive::check_tiering;
-use super::deletion_protection::check_protection;
+use super::deletion_protection::enforce_protection;
 use super::draft::Draft;
 use super::schedules::check_schedule;
 use super::{ControllerContext, PARTITIONS_PER_REQUEST};
@@ -26,6 +26,25 @@ pub fn create_topics(
     request: &CreateTopics,
     context: &ControllerContext,
 ) -> (Vec<MetadataRecord>, Outcomes<CreatedTopic>) {
+    create(image, request, context, check_name_as_kafka)
+}
+
+/// As [`create_topics`], for names that Kafka's API has not chosen. They may differ from another
+/// topic's only in `.` and `_`, because no metric of this broker confuses the two.
+pub(super) fn create_topics_with_any_names(
+    image: &MetadataImage,
+    request: &CreateTopics,
+    context: &ControllerContext,
+) -> (Vec<MetadataRecord>, Outcomes<CreatedTopic>) {
+    create(image, request, context, check_name)
+}
+
+fn create(
+    image: &MetadataImage,
+    request: &CreateTopics,
+    context: &ControllerContext,
+    check_name: fn(&MetadataImage, &str) -> Result<(), AdminError>,
+) -> (Vec<MetadataRecord>, Outcomes<CreatedTopic>) {
     let mut draft = Draft::new(image);
     let mut placement = Placement::of(image).with_disks(&context.disks);
     let mut remaining = PARTITIONS_PER_REQUEST;
@@ -33,6 +52,7 @@ pub fn create_topics(
         .topics
         .iter()
         .map(|topic| {
+            check_name(draft.image(), &topic.name)?;
             let (records, partition_count) =
                 topic_records(draft.image(), topic, context, &mut placement, remaining)?;
             draft.add(records)?;
@@ -53,7 +73,6 @@ fn topic_records(
     placement: &mut Placement,
     remaining: usize,
 ) -> Result<(Vec<MetadataRecord>, usize), AdminError> {
-    check_name(image, &topic.name)?;
     let mut records =
         vec![MetadataRecord::TopicCreated { topic: topic.id, name: topic.name.clone() }];
     records.extend(config_records(image, topic, context)?);
@@ -94,7 +113,12 @@ pub(super) fn check_name(image: &MetadataImage, name: &str) -> Result<(), AdminE
         let message = format!("Topic '{name}' is being restored from a backup.");
         return Err(AdminError::new(Kind::TopicExists, message));
     }
-    // Metric names turn '.' into '_', so two such names could not be told apart there.
+    Ok(())
+}
+
+/// Kafka's metric names turn '.' into '_', so it rejects two names that differ only in these.
+fn check_name_as_kafka(image: &MetadataImage, name: &str) -> Result<(), AdminError> {
+    check_name(image, name)?;
     if let Some(other) = with_same_metric_name(image, name) {
         let message = format!("Topic '{name}' collides with existing topic: {other}");
         return Err(AdminError::new(Kind::InvalidTopicName, message));
@@ -333,9 +357,9 @@ fn config_records(
         values.insert(key.name.to_owned(), key.canonical(value)?);
     }
     check_together(|key| values.get(key.name).cloned().or_else(|| view.topic_default(key).value))?;
+    enforce_protection(&view, &topic.name, &mut values)?;
     check_schedule(image, &topic.name, &values)?;
     check_tiering(image, &topic.name, &values, context)?;
-    check_protection(image, &values)?;
     let resource = ConfigScope::Topic(topic.id);
     let set = |(name, value)| MetadataRecord::ConfigSet { resource, name, value };
     Ok(values.into_iter().map(set).collect())

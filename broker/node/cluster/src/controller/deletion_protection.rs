@@ -1,32 +1,114 @@
-//! The topic setting `deletion.protection`.
+//! The topic settings `deletion.protection` and `record.protection`.
 
-use crate::kafka_config::topic_config_table::DELETION_PROTECTION;
+use synod_wire::protection::{
+    COMPACTION_SETTINGS, DELETION_PROTECTION, RECORD_PROTECTION, RETENTION_SETTINGS,
+    can_lose_records, guarded_settings, is_protection,
+};
+
+use crate::kafka_config::topic_config_table::{FINISHED_RETENTION, topic_key};
+use crate::kafka_config::{ConfigView, schema_validation};
 use crate::metadata::image::ConfigMap;
-use crate::metadata::record::UNDELETE_LEVEL;
-use crate::metadata::{AdminError, AdminErrorKind, MetadataImage, TopicImage};
+use crate::metadata::record::{
+    DEFINITION_LEVEL, RECORD_PROTECTION_LEVEL, SCHEMA_LEVEL, UNDELETE_LEVEL,
+};
+use crate::metadata::{AdminError, AdminErrorKind, TopicImage};
 
-/// Checks the settings that a topic is about to have. An older controller would ignore this one.
-pub(super) fn check_protection(
-    image: &MetadataImage,
-    configs: &ConfigMap,
+/// Checks the settings that a topic is about to have, and adds those that its protection needs.
+pub(super) fn enforce_protection(
+    view: &ConfigView<'_>,
+    topic: &str,
+    configs: &mut ConfigMap,
 ) -> Result<(), AdminError> {
-    let key = DELETION_PROTECTION.name;
-    if !configs.contains_key(key) || image.has_level(UNDELETE_LEVEL) {
-        return Ok(());
+    // An older broker would ignore these settings.
+    let levels = [
+        (DELETION_PROTECTION, UNDELETE_LEVEL),
+        (RECORD_PROTECTION, RECORD_PROTECTION_LEVEL),
+        (FINISHED_RETENTION.name, DEFINITION_LEVEL),
+    ];
+    let of_schemas = schema_validation::SETTINGS.map(|key| (key, SCHEMA_LEVEL));
+    for (key, level) in levels.into_iter().chain(of_schemas) {
+        if configs.contains_key(key) && !view.image.has_level(level) {
+            return Err(invalid(format!(
+                "{key} needs cluster version {level}; run `synod cluster upgrade`."
+            )));
+        }
     }
-    let message =
-        format!("{key} needs cluster version {UNDELETE_LEVEL}; run `synod cluster upgrade`.");
-    Err(AdminError::new(AdminErrorKind::InvalidConfig, message))
+    if let Some(protected) = view.image.topic(topic).filter(|it| it.has_record_protection()) {
+        check_keeps_records(view, protected, configs)?;
+    }
+    if configs.get(RECORD_PROTECTION).is_some_and(|it| it == "true") {
+        pin_defaults(view, &RETENTION_SETTINGS, configs)?;
+        if is_compacted(view, configs) {
+            pin_defaults(view, &COMPACTION_SETTINGS, configs)?;
+        }
+    }
+    Ok(())
 }
 
 pub(super) fn check_deletable(topic: &TopicImage) -> Result<(), AdminError> {
-    let (name, key) = (&topic.name, DELETION_PROTECTION.name);
-    if topic.configs.get(key).is_none_or(|value| value != "true") {
+    let protections = topic.configs.iter().filter(|(key, value)| is_protection(key, value));
+    let flags: String = protections.map(|(key, _)| format!(" --unset {key}")).collect();
+    if flags.is_empty() {
         return Ok(());
     }
+    let name = &topic.name;
     let message = format!(
-        "Topic {name} is protected from deletion; first run `synod topic alter {name} \
-         --unset {key}`."
+        "Topic {name} is protected from deletion; first run `synod topic alter {name}{flags}`."
     );
     Err(AdminError::new(AdminErrorKind::TopicDeletionDisabled, message))
+}
+
+/// Also applies to the request that lifts the protection, so that losing records takes two.
+fn check_keeps_records(
+    view: &ConfigView<'_>,
+    topic: &TopicImage,
+    configs: &ConfigMap,
+) -> Result<(), AdminError> {
+    let has_effect = |key: &&str| !COMPACTION_SETTINGS.contains(key) || is_compacted(view, configs);
+    for key in guarded_settings().filter(has_effect) {
+        let old = effective(view, &topic.configs, key);
+        let new = effective(view, configs, key);
+        if can_lose_records(key, &old, &new) {
+            let name = &topic.name;
+            return Err(invalid(format!(
+                "Changing {key} from '{old}' to '{new}' could delete records of the protected \
+                 topic {name}; first run `synod topic alter {name} --unset {RECORD_PROTECTION}`."
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Makes inherited values the topic's own. Rejecting changes of the defaults would not be enough:
+/// they also change with a broker's configuration file, and with a restore into another cluster.
+fn pin_defaults(
+    view: &ConfigView<'_>,
+    keys: &[&str],
+    configs: &mut ConfigMap,
+) -> Result<(), AdminError> {
+    for &key in keys {
+        let value = effective(view, configs, key);
+        let mut views = view.image.brokers().map(|it| ConfigView { broker: it.id, ..*view });
+        if views.any(|it| effective(&it, configs, key) != value) {
+            return Err(invalid(format!(
+                "The brokers have different defaults for {key}; set it on the topic together with \
+                 {RECORD_PROTECTION}."
+            )));
+        }
+        configs.insert(key.to_owned(), value);
+    }
+    Ok(())
+}
+
+fn is_compacted(view: &ConfigView<'_>, configs: &ConfigMap) -> bool {
+    effective(view, configs, "cleanup.policy").contains("compact")
+}
+
+pub(super) fn effective(view: &ConfigView<'_>, configs: &ConfigMap, key: &str) -> String {
+    let default = || view.topic_default(topic_key(key)?).value;
+    configs.get(key).cloned().or_else(default).unwrap_or_default()
+}
+
+fn invalid(message: String) -> AdminError {
+    AdminError::new(AdminErrorKind::InvalidConfig, message)
 }

@@ -81,6 +81,11 @@ impl Disks {
         short
     }
 
+    /// Whether any disk is low, whatever the others have.
+    pub fn has_low_disk(&self) -> bool {
+        self.0.values().any(|it| it.is_full || it.free() < LOW)
+    }
+
     /// Whether a broker can take `size` bytes without filling up.
     pub fn can_hold(&self, broker: BrokerId, size: u64) -> bool {
         let reserved = |it: &Disk| RESERVED.min(MAX_RESERVED_SIZE / it.total_size.max(1) as f64);

@@ -9,6 +9,7 @@ use synod_wire::messages::operate_cluster::Outlook;
 
 use super::archive::{self, ArchiveRequest};
 use super::mirrors::{MirrorRequest, change_mirrors};
+use super::queues::{self, QueueRequest};
 use super::request::{
     Admit, AdvanceReplicas, AlterConfigs, AlterSecurity, BeginControl, ChangeReplicas,
     CompactionReport, CreatePartitions, CreateTopics, CreatedTopic, DeletedTopic, ElectLeaders,
@@ -75,6 +76,8 @@ pub enum Ask {
     Archive(ArchiveRequest),
     /// To note the bytes that leaders have received and sent since their last report.
     NoteTraffic(Vec<(TopicId, u32, u64)>),
+    /// To create, change, delete or restore a queue.
+    Queue(QueueRequest),
 }
 
 /// What the controller answers to an [`Ask`].
@@ -129,6 +132,7 @@ impl Ask {
             }
             Self::PurgeTopic(topic) => all_or_none(undelete::purge(image, *topic)),
             Self::Archive(it) => all_or_none(archive::handle(image, it, context)),
+            Self::Queue(it) => all_or_none(queues::handle(image, it, context)),
             Self::CreatePartitions(it) => {
                 with(super::create_partitions(image, it, context), Answer::Items)
             }
@@ -194,6 +198,7 @@ impl Ask {
             | Self::CreatePartitions(_)
             | Self::AlterConfigs(_)
             | Self::AlterSecurity(_)
+            | Self::Queue(_)
             | Self::ElectLeaders(_) => false,
         }
     }
@@ -222,6 +227,7 @@ impl Ask {
             | Self::Operate(_)
             | Self::Mirrors(_)
             | Self::Archive(_)
+            | Self::Queue(_)
             | Self::NoteSizes(_)
             | Self::NoteTraffic(_)
             | Self::ElectLeaders(_) => true,

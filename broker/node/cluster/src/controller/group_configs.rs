@@ -1,14 +1,17 @@
 //! Changing the configs of a group. The group need not exist, and its configs outlive it.
 
 use super::create_topics::validate_topic_name;
-use crate::controller::request::{ConfigOperation, ResourceChange};
+use super::queues;
+use crate::controller::request::{ConfigChange, ConfigOperation, ResourceChange};
 use crate::kafka_config::config_key::nearest;
 use crate::kafka_config::group_config_table::{
-    BOUNDED, DEAD_LETTER_PREFIX, DEAD_LETTER_TOPIC, group_key, group_keys,
+    BOUNDED, DEAD_LETTER_PREFIX, DEAD_LETTER_TOPIC, MIN_AGE, group_key, group_keys,
 };
 use crate::kafka_config::{ConfigView, GroupSettings};
 use crate::metadata::error::{AdminError, AdminErrorKind as Kind};
-use crate::metadata::{MetadataRecord, QUEUE_LEVEL};
+use crate::metadata::image::ConfigMap;
+use crate::metadata::queue::{DeletedQueue, QueueImage};
+use crate::metadata::{MetadataRecord, QUEUE_LEVEL, SQS_LEVEL};
 
 /// Bytes of memory for the configs of all groups: enough for more than 50,000 groups.
 const TOTAL_SIZE: u64 = 64 << 20;
@@ -16,16 +19,46 @@ const TOTAL_SIZE: u64 = 64 << 20;
 /// Bytes of the id of a group with configs, and of one value.
 const TEXT_SIZE: usize = 1024;
 
-/// The record that makes the change, unless the configs stay as they are.
+/// Bytes of a queue's tags, or of its SQS attributes. Kafka's strings have at most 32,767.
+pub(super) const SQS_TEXT_SIZE: usize = 30_000;
+
+/// The records that make the change, unless the configs stay as they are.
 pub(super) fn group_records(
     group: &str,
     change: &ResourceChange,
     view: &ConfigView<'_>,
 ) -> Result<Vec<MetadataRecord>, AdminError> {
+    let image = view.image;
+    let before = image.group_configs(group);
+    let kept = if change.replace { ConfigMap::new() } else { before.clone() };
+    let configs = changed_configs(group, kept, &change.changes, view)?;
+    if let Some(queue) = image.queue(group) {
+        let mut next = QueueImage::clone(queue);
+        queues::configure(&mut next, configs)?;
+        return Ok(queues::records_for(image, next));
+    }
+    let mut records = Vec::new();
+    if let Some(deleted) = image.deleted_queue(group).filter(|it| it.has_left_configs) {
+        let deleted = DeletedQueue { has_left_configs: false, ..DeletedQueue::clone(deleted) };
+        let deleted = Some(deleted.into());
+        records.push(MetadataRecord::QueueChanged { name: group.into(), queue: None, deleted });
+    }
+    if configs != *before {
+        records.push(MetadataRecord::GroupConfigured { group: group.into(), configs });
+    }
+    Ok(records)
+}
+
+/// Applies changes to configs that a group is to have, and checks the result.
+pub(super) fn changed_configs(
+    group: &str,
+    mut configs: ConfigMap,
+    changes: &[ConfigChange],
+    view: &ConfigView<'_>,
+) -> Result<ConfigMap, AdminError> {
     check_group(group, view)?;
     let before = view.image.group_configs(group);
-    let mut configs = if change.replace { Default::default() } else { before.clone() };
-    for change in &change.changes {
+    for change in changes {
         let name = change.name.as_str();
         match &change.operation {
             ConfigOperation::Delete => configs.remove(name),
@@ -48,10 +81,7 @@ pub(super) fn group_records(
         let message = "The memory for group configs is used up. Delete those of unused groups.";
         return Err(AdminError::new(Kind::LimitExceeded, message));
     }
-    let is_changed = configs != *before;
-    let record =
-        is_changed.then(|| MetadataRecord::GroupConfigured { group: group.into(), configs });
-    Ok(record.into_iter().collect())
+    Ok(configs)
 }
 
 fn check_group(group: &str, view: &ConfigView<'_>) -> Result<(), AdminError> {
@@ -70,8 +100,14 @@ fn check_group(group: &str, view: &ConfigView<'_>) -> Result<(), AdminError> {
 /// The value in its canonical form.
 fn checked(name: &str, value: &str, view: &ConfigView<'_>) -> Result<String, AdminError> {
     let key = group_key(name).ok_or_else(|| unknown(name))?;
-    if value.len() > TEXT_SIZE {
-        return Err(invalid(format!("The value of {name} is longer than {TEXT_SIZE} bytes")));
+    let is_current = view.image.has_level(SQS_LEVEL);
+    if name == MIN_AGE && !is_current {
+        let remedy = "run `synod cluster upgrade`";
+        return Err(invalid(format!("{name} needs cluster version {SQS_LEVEL}; {remedy}.")));
+    }
+    let max_size = if name.starts_with("sqs.") && is_current { SQS_TEXT_SIZE } else { TEXT_SIZE };
+    if value.len() > max_size {
+        return Err(invalid(format!("The value of {name} is longer than {max_size} bytes")));
     }
     let value = key.canonical(value)?;
     if let Some(bounds) = BOUNDED.iter().find(|it| it.own.name == name) {
@@ -106,6 +142,6 @@ fn unknown(name: &str) -> AdminError {
     invalid(format!("Unknown group config name: {shown}{hint}"))
 }
 
-fn invalid(message: impl std::fmt::Display) -> AdminError {
+pub(super) fn invalid(message: impl std::fmt::Display) -> AdminError {
     AdminError::new(Kind::InvalidConfig, message)
 }

@@ -28,6 +28,7 @@ mod outdated;
 pub mod pacing;
 pub mod placement;
 pub mod plan;
+pub mod queues;
 mod replicas;
 pub mod request;
 mod schedules;
@@ -36,6 +37,7 @@ pub mod undelete;
 mod voters;
 mod yielding;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -89,7 +91,7 @@ pub struct ControllerContext {
     /// The least that this is among three brokers or more.
     pub grown_replication_factor: u16,
     /// Replication factors of the internal topics among three brokers or more.
-    pub internal_replication_factors: [(&'static str, u16); 3],
+    pub internal_replication_factors: BTreeMap<&'static str, u16>,
     /// Partitions that the cluster may have in all.
     pub partition_limit: usize,
     /// Bytes that ACLs, users and quotas may take.

@@ -58,25 +58,30 @@ fn changes_of(security: &SecurityImage, item: &SecurityItem) -> Result<Vec<Chang
         SecurityItem::Make(changes) => {
             let (known, new): (Vec<_>, _) =
                 changes.iter().cloned().partition(|it| security.holds(it));
-            if known.iter().any(|it| matches!(it, Change::CredentialRemoved { .. })) {
+            let revoked = revoked_keys(security, changes);
+            let is_unknown = known.iter().any(|it| matches!(it, Change::CredentialRemoved { .. }));
+            if is_unknown && revoked.is_empty() {
                 let message = "The user has no such credential.";
                 return Err(AdminError::new(AdminErrorKind::UnknownCredential, message));
             }
-            let revoked = revoked_keys(security, &new);
             Ok([new, revoked].concat())
         }
     }
 }
 
-/// Deletes the access keys of the users whose last password these changes remove.
+/// Deletes the access keys of the users who have no password after these changes have removed one.
+/// Kafka's API has no other way to delete a user, so this includes a user who has only keys.
 fn revoked_keys(security: &SecurityImage, changes: &[Change]) -> Vec<Change> {
-    let removes = changes.iter().any(|it| matches!(it, Change::CredentialRemoved { .. }));
-    if !removes || security.access_keys.is_empty() {
+    let named = Vec::from_iter(changes.iter().filter_map(|change| match change {
+        Change::CredentialRemoved { user, .. } => Some(user),
+        _ => None,
+    }));
+    if named.is_empty() || security.access_keys.is_empty() {
         return Vec::new();
     }
     let mut after = security.clone();
     changes.iter().for_each(|change| after.apply(change));
-    let is_deleted = |user| security.users.contains_key(user) && !after.users.contains_key(user);
+    let is_deleted = |user| named.contains(&user) && !after.users.contains_key(user);
     let keys = security.access_keys.iter().filter(|(_, key)| is_deleted(&key.user));
     keys.map(|(id, _)| Change::AccessKeySet { id: id.clone(), key: None }).collect()
 }

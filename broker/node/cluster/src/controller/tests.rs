@@ -6,6 +6,8 @@ mod failover;
 mod group_configs;
 mod handover;
 mod lifecycle;
+mod protection;
+mod queues;
 mod replay;
 mod replicas;
 mod topics;

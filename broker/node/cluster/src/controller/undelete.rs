@@ -1,5 +1,8 @@
 //! Soft-deleted topics: which are kept, restoring them, and when they are purged.
 
+use std::collections::BTreeMap;
+
+use synod_log::PartitionKey;
 use synod_wire::mirror::MirrorState;
 
 use super::create_topics::{check_name, check_partition_limits};
@@ -7,7 +10,7 @@ use super::draft::Draft;
 use super::operations::refused;
 use super::request::TopicRef;
 use super::schedules::check_schedule;
-use super::{ControllerContext, delete_topics};
+use super::{ControllerContext, delete_topics, queues};
 use crate::limits::TOPICS_PER_CHANGE;
 use crate::metadata::record::UNDELETE_LEVEL;
 use crate::metadata::{
@@ -18,12 +21,16 @@ use crate::metadata::{
 /// A disk is low if less than a tenth of it is free, and less than this.
 const LOW_FREE_SIZE: u64 = 10 << 30;
 
+/// A topic with records in the object store is purged for space only if that frees this much.
+const LEAST_FREED_SIZE: u64 = 1 << 20;
+
 /// Time between two checks, in ticks of 50 ms: long enough for a purge to show in the free space.
 const CHECK_TICKS: u64 = 40;
 
 type Records = Result<Vec<MetadataRecord>, AdminError>;
 
-/// The record that deletes a topic: softly, if it can be kept.
+/// The record that deletes a topic: softly, if it can be kept. Only the [`Purger`] knows whether a
+/// tiered topic takes disk space.
 pub(super) fn deletion(
     image: &MetadataImage,
     topic: &TopicImage,
@@ -33,16 +40,33 @@ pub(super) fn deletion(
         && !context.deleted_topic_retention.is_zero()
         && !is_internal(&topic.name)
         && can_resume_mirror(image, topic)
-        && !is_on_low_disk(topic, context);
+        && (topic.has_tiered_records() || !is_on_low_disk(topic, context));
     match is_kept {
         true => MetadataRecord::TopicSoftDeleted { topic: topic.id, time_ms: context.now.wall_ms },
         false => MetadataRecord::TopicDeleted { topic: topic.id },
     }
 }
 
-/// Restores a topic. `replaced` is deleted in the same batch, so that no client can create the name
-/// again in between.
+/// Restores a topic, and the queue that was deleted with it. `replaced` is deleted in the same
+/// batch, so that no client can create the name again in between.
 pub(super) fn undelete(
+    image: &MetadataImage,
+    id: TopicId,
+    replaced: Option<TopicId>,
+    context: &ControllerContext,
+) -> Records {
+    let mut draft = Draft::new(image);
+    draft.add(undelete_alone(image, id, replaced, context)?)?;
+    if let Some(deleted) = queues::restored_with(image, id, replaced) {
+        for helper in &deleted.topics {
+            draft.add(undelete_alone(draft.image(), *helper, None, context).unwrap_or_default())?;
+        }
+        draft.add(vec![queues::restoration(deleted)])?;
+    }
+    Ok(draft.finish(false))
+}
+
+pub(super) fn undelete_alone(
     image: &MetadataImage,
     id: TopicId,
     replaced: Option<TopicId>,
@@ -55,7 +79,7 @@ pub(super) fn undelete(
         let (records, mut outcomes) = delete_topics(image, &[TopicRef::Id(other)], context);
         outcomes.pop().transpose()?;
         draft.add(records)?;
-        if draft.image().deleted_topic(other).is_none() {
+        if draft.image().deleted_topic(other).is_none_or(|it| is_on_low_disk(it, context)) {
             return Err(refused(format!(
                 "The present topic {} could not be restored after a deletion, for example because \
                  a disk is low on space. Delete it yourself if you do not need it.",
@@ -90,15 +114,32 @@ fn can_resume_mirror(image: &MetadataImage, topic: &TopicImage) -> bool {
     })
 }
 
-fn is_on_low_disk(topic: &TopicImage, context: &ControllerContext) -> bool {
-    let is_low = |broker: BrokerId| {
-        let disk = context.disks.0.get(&broker);
-        disk.is_some_and(|it| it.free_size < LOW_FREE_SIZE.min(it.total_size / 10))
-    };
-    topic.partitions.iter().flat_map(|it| it.hosts()).any(is_low)
+fn is_low(broker: BrokerId, context: &ControllerContext) -> bool {
+    let disk = context.disks.0.get(&broker);
+    disk.is_some_and(|it| it.free_size < LOW_FREE_SIZE.min(it.total_size / 10))
 }
 
-/// Purges soft-deleted topics that have expired or are in the way, the oldest first.
+fn is_on_low_disk(topic: &TopicImage, context: &ControllerContext) -> bool {
+    topic.partitions.iter().flat_map(|it| it.hosts()).any(|it| is_low(it, context))
+}
+
+/// Whether a purge helps a low disk. A size that is not reported is no reason to purge.
+fn frees_space(
+    topic: &TopicImage,
+    context: &ControllerContext,
+    sizes: &BTreeMap<PartitionKey, u64>,
+) -> bool {
+    if !topic.has_tiered_records() {
+        return is_on_low_disk(topic, context);
+    }
+    let partitions = (0..).zip(&topic.partitions);
+    let low = partitions.filter(|(_, it)| it.hosts().any(|broker| is_low(broker, context)));
+    let freed = low.filter_map(|(index, _)| sizes.get(&topic.id.partition(index)));
+    freed.sum::<u64>() >= LEAST_FREED_SIZE
+}
+
+/// Purges soft-deleted topics that have expired or are in the way, the oldest first. Tiered topics
+/// come last, because they lose more records than they free.
 #[derive(Debug, Default)]
 pub struct Purger {
     check_tick: u64,
@@ -107,12 +148,13 @@ pub struct Purger {
 }
 
 impl Purger {
-    /// The records that are due at this tick.
+    /// The records that are due at this tick. `sizes` are the bytes on the leaders' disks.
     pub fn check(
         &mut self,
         tick: u64,
         image: &MetadataImage,
         context: &ControllerContext,
+        sizes: &BTreeMap<PartitionKey, u64>,
     ) -> Vec<MetadataRecord> {
         if tick < self.check_tick {
             return Vec::new();
@@ -122,7 +164,9 @@ impl Purger {
         let mut excess = image.stored_partition_count().saturating_sub(context.partition_limit);
         let max_freed_count = (2 * std::mem::take(&mut self.freed_count)).max(1);
         let mut topics: Vec<_> = image.deleted_topics().collect();
-        topics.sort_by_key(|it| it.deleted_ms);
+        let is_kept_longer =
+            |it: &TopicImage| it.deleted_ms > Some(expired_ms) && it.has_tiered_records();
+        topics.sort_by_cached_key(|it| (is_kept_longer(it), it.deleted_ms));
         let due = topics.into_iter().filter_map(|topic| {
             let reason = if topic.deleted_ms <= Some(expired_ms) {
                 "deleted_topic_retention has passed"
@@ -130,7 +174,7 @@ impl Purger {
                 "its mirror was deleted"
             } else if excess > 0 {
                 "the cluster has reached limits.partitions"
-            } else if self.freed_count < max_freed_count && is_on_low_disk(topic, context) {
+            } else if self.freed_count < max_freed_count && frees_space(topic, context, sizes) {
                 self.freed_count += 1;
                 "a broker is low on disk space"
             } else {
@@ -143,7 +187,8 @@ impl Purger {
             );
             Some(MetadataRecord::TopicDeleted { topic: topic.id })
         });
-        let records: Vec<_> = due.take(TOPICS_PER_CHANGE).collect();
+        let forgotten = queues::expirations(image, context);
+        let records: Vec<_> = due.chain(forgotten).take(TOPICS_PER_CHANGE).collect();
         let has_more = records.len() == TOPICS_PER_CHANGE;
         self.check_tick = tick + if has_more { 1 } else { CHECK_TICKS };
         records

@@ -370,7 +370,8 @@ static FIXED: &[FixedKey] = &[
         "synod.less.protected.ports",
         String,
         |c| Some(c.less_protected_ports().join("; ")),
-        "The ports that lack TLS or authentication although another port has it."
+        "The ports that lack TLS or authentication although another port has it, or that are open \
+         to every account of oauth.issuer."
     ),
     fixed!(
         "transaction.max.timeout.ms",

@@ -129,6 +129,13 @@ impl ConfigView<'_> {
         Effective::of(key, self.followed(key, key.follows))
     }
 
+    /// The values of all settings on a topic that sets none.
+    #[must_use]
+    pub fn topic_defaults(&self) -> ConfigMap {
+        let keys = TOPIC_KEYS.iter().filter(|it| !it.follows.is_empty());
+        keys.filter_map(|it| Some((it.name.to_owned(), self.topic_default(it).value?))).collect()
+    }
+
     /// The value of the broker-level setting `synonym`, which topics follow for `key`.
     #[must_use]
     pub fn broker_setting(&self, key: &ConfigKey, synonym: &'static Synonym) -> Effective {
@@ -383,6 +390,7 @@ mod tests {
             is_internal: false,
             fence_lock: None,
             schedule_target: None,
+            schema_validation: None,
             has_all_time_forms: image.has_level(crate::metadata::JOB_LEVEL),
             delete: true,
             compact: true,

@@ -3,12 +3,7 @@
 use ConfigType::{Boolean, Int, String};
 
 use super::config_key::{ConfigKey, ConfigType, Effect, MAX, Rule, Synonym};
-
-/// The group config that names the dead-letter topic.
-pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
-
-/// The group config that has dead letters carry the record's key and value.
-pub const DEAD_LETTER_COPY: &str = "errors.deadletterqueue.copy.record.enable";
+pub use crate::metadata::queue_configs::*;
 
 /// The broker setting with the prefix that the name of a dead-letter topic must have.
 pub const DEAD_LETTER_PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
@@ -130,7 +125,7 @@ static UNBOUNDED: &[ConfigKey] = &[
          errors.deadletterqueue.group.enable=true. If empty, such records are skipped.",
     ),
     key(
-        "share.acquire.mode",
+        ACQUIRE_MODE,
         String,
         "batch_optimized",
         Rule::OneOf(&["batch_optimized", "record_limit"]),
@@ -139,7 +134,7 @@ static UNBOUNDED: &[ConfigKey] = &[
          other worker has the record. Kafka does not have this group config.",
     ),
     key(
-        "share.auto.offset.reset",
+        OFFSET_RESET,
         String,
         "latest",
         Rule::OffsetReset,
@@ -154,7 +149,7 @@ static UNBOUNDED: &[ConfigKey] = &[
         "With read_committed, records of open and aborted transactions are not delivered.",
     ),
     key(
-        "share.ordering",
+        ORDERING,
         String,
         "none",
         Rule::OneOf(&["none", "key"]),
@@ -162,12 +157,20 @@ static UNBOUNDED: &[ConfigKey] = &[
          not have this config.",
     ),
     key(
-        "share.record.max.age.ms",
+        MAX_AGE,
         Int,
         "0",
         NOT_NEGATIVE,
         "Records with an older timestamp are not delivered, and count as expired. 0 means no \
          limit. Kafka does not have this config.",
+    ),
+    key(
+        MIN_AGE,
+        Int,
+        "0",
+        NOT_NEGATIVE,
+        "A record is first delivered when its timestamp is this old, and later records wait for \
+         it. Kafka does not have this config.",
     ),
     key(
         "share.renew.acknowledge.enable",
@@ -193,7 +196,7 @@ static UNBOUNDED: &[ConfigKey] = &[
          Kafka does not have this config.",
     ),
     key(
-        "sqs.attributes",
+        SQS_ATTRIBUTES,
         String,
         "",
         Rule::Any,
@@ -201,7 +204,7 @@ static UNBOUNDED: &[ConfigKey] = &[
          this config.",
     ),
     key(
-        "sqs.tags",
+        SQS_TAGS,
         String,
         "",
         Rule::Any,

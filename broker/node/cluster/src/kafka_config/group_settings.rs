@@ -4,7 +4,9 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use super::config_view::{ConfigView, StaticConfigs};
-use super::group_config_table::{BOUNDED, DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, group_key};
+use super::group_config_table::{
+    BOUNDED, DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, MIN_AGE, SQS_ATTRIBUTES, group_key,
+};
 use super::offset_reset::OffsetReset;
 use super::topic_config_table::DEAD_LETTERS_ENABLE;
 use crate::metadata::image::ConfigMap;
@@ -53,6 +55,10 @@ pub struct ShareSettings {
     pub has_record_limit: bool,
     /// Older records are skipped; 0: none.
     pub max_age_ms: u64,
+    /// Younger records are not delivered yet; 0: none.
+    pub min_age_ms: u64,
+    /// As in SQS, a record whose last lock has expired can be deleted until the next receive.
+    pub archives_on_receive: bool,
     pub offset_reset: OffsetReset,
     pub read_committed: bool,
     pub renew_enabled: bool,
@@ -155,7 +161,12 @@ impl Values<'_> {
                 .unwrap_or(u16::MAX),
             max_record_locks: self.bounded("share.partition.max.record.locks") as usize,
             has_record_limit: self.text("share.acquire.mode") == "record_limit",
-            max_age_ms: self.parsed("share.record.max.age.ms"),
+            max_age_ms: match self.view.image.catalog().is_retention_paused() {
+                true => 0,
+                false => self.parsed("share.record.max.age.ms"),
+            },
+            min_age_ms: self.parsed(MIN_AGE),
+            archives_on_receive: self.configs.contains_key(SQS_ATTRIBUTES),
             offset_reset: OffsetReset::parse(self.text("share.auto.offset.reset"))
                 .unwrap_or(OffsetReset::Latest),
             read_committed: self.text("share.isolation.level") == "read_committed",

@@ -10,6 +10,7 @@ mod dynamic_config_table;
 pub mod group_config_table;
 mod group_settings;
 mod offset_reset;
+pub mod schema_validation;
 mod shared_configs;
 pub mod topic_config;
 pub mod topic_config_table;
@@ -19,5 +20,6 @@ pub use group_settings::{
     DeadLetters, GroupSettings, MemberSettings, MigrationPolicy, ShareSettings,
 };
 pub use offset_reset::OffsetReset;
+pub use schema_validation::{SchemaValidation, SubjectNaming};
 pub use shared_configs::{SharedConfig, SharedConfigs};
 pub use topic_config::{CompactionConfig, Tiering, TimestampType, TopicConfig};

@@ -12,7 +12,9 @@ pub enum OffsetReset {
 }
 
 impl OffsetReset {
-    pub(super) fn parse(text: &str) -> Option<Self> {
+    /// Reads a value of the group config.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
         match text {
             "latest" => Some(Self::Latest),
             "earliest" => Some(Self::Earliest),

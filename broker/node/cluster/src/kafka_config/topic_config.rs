@@ -8,6 +8,7 @@ use synod_wire::mirror::MirrorState;
 
 use super::config_key::list_items;
 use super::config_view::ConfigView;
+use super::schema_validation::SchemaValidation;
 use super::topic_config_table::topic_key;
 use crate::limits::{COMPACTION_STEP_SIZE, INTERNAL_SEGMENT_SIZE};
 use crate::metadata::internal_topics::is_internal;
@@ -59,6 +60,8 @@ pub struct TopicConfig {
     pub fence_lock: Option<Arc<str>>,
     /// The topic to which records are appended when they are due.
     pub schedule_target: Option<Arc<str>>,
+    /// Set if producers' records are checked against the schema registry.
+    pub schema_validation: Option<SchemaValidation>,
     /// Whether the cluster version allows every form of a time in the scheduling headers.
     pub has_all_time_forms: bool,
     /// Set while only a mirror may append.
@@ -124,6 +127,23 @@ pub struct CompactionConfig {
     pub step_size: usize,
 }
 
+impl CompactionConfig {
+    fn of(topic: &TopicImage, view: &ConfigView<'_>) -> CompactionConfig {
+        let millis =
+            |name| Duration::from_millis(u64::try_from(number_of(name, topic, view)).unwrap_or(0));
+        let memory_size = view.changeable_number("log.cleaner.dedupe.buffer.size");
+        CompactionConfig {
+            dirty_share: (share_of("min.cleanable.dirty.ratio", topic, view) * 1e6) as u32,
+            lag_min: millis("min.compaction.lag.ms"),
+            lag_max: millis("max.compaction.lag.ms"),
+            delete_retention: millis("delete.retention.ms"),
+            memory_size: usize::try_from(memory_size).unwrap_or(usize::MAX),
+            size_per_second: view.changeable_share("log.cleaner.io.max.bytes.per.second") as u64,
+            step_size: COMPACTION_STEP_SIZE,
+        }
+    }
+}
+
 /// Whose time a record's timestamp is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimestampType {
@@ -185,6 +205,7 @@ impl TopicConfig {
             ),
             fence_lock: Some(text("fence.lock")).filter(|it| !it.is_empty()).map(Arc::from),
             schedule_target: schedule_target.map(Arc::from),
+            schema_validation: SchemaValidation::of(&topic.configs),
             has_all_time_forms: view.image.has_level(JOB_LEVEL),
             mirror: topic.mirror_state(),
             giving: rate(
@@ -195,19 +216,7 @@ impl TopicConfig {
                 "follower.replication.throttled.replicas",
                 "follower.replication.throttled.rate",
             ),
-            compaction: CompactionConfig {
-                dirty_share: (share_of("min.cleanable.dirty.ratio", topic, view) * 1e6) as u32,
-                lag_min: millis("min.compaction.lag.ms"),
-                lag_max: millis("max.compaction.lag.ms"),
-                delete_retention: millis("delete.retention.ms"),
-                memory_size: usize::try_from(
-                    view.changeable_number("log.cleaner.dedupe.buffer.size"),
-                )
-                .unwrap_or(usize::MAX),
-                size_per_second: view.changeable_share("log.cleaner.io.max.bytes.per.second")
-                    as u64,
-                step_size: COMPACTION_STEP_SIZE,
-            },
+            compaction: CompactionConfig::of(topic, view),
         };
         if topic.is_deleted() { config.soft_deleted() } else { config }
     }

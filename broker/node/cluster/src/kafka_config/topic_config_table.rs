@@ -4,6 +4,7 @@ use ConfigType::{Boolean, Double, Int, List, Long, String};
 use Effect::{Acts, Kept};
 
 use super::config_key::{ConfigKey, ConfigType, Effect, MAX, Rule, Synonym};
+use super::schema_validation::STRATEGIES;
 use crate::metadata::error::{AdminError, AdminErrorKind};
 
 const HOUR_MS: i64 = 3_600_000;
@@ -61,8 +62,78 @@ macro_rules! key {
 const CODECS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];
 
 /// The settings that Kafka 4.3 does not have. Tools are told of one only where it is set.
-pub static EXTRA_TOPIC_KEYS: &[&ConfigKey] =
-    &[&DEAD_LETTERS_ENABLE, &DELETION_PROTECTION, &FENCE_LOCK, &SCHEDULE_PAUSED, &SCHEDULE_TARGET];
+pub static EXTRA_TOPIC_KEYS: &[&ConfigKey] = &[
+    &KEY_VALIDATION,
+    &KEY_STRATEGY,
+    &VALUE_VALIDATION,
+    &VALUE_STRATEGY,
+    &DEAD_LETTERS_ENABLE,
+    &DELETION_PROTECTION,
+    &FENCE_LOCK,
+    &FINISHED_RETENTION,
+    &RECORD_PROTECTION,
+    &SCHEDULE_PAUSED,
+    &SCHEDULE_TARGET,
+    &VALIDATION_LEVEL,
+    &VALIDATION_MODE,
+];
+
+static KEY_VALIDATION: ConfigKey = key!(
+    "confluent.key.schema.validation",
+    Boolean = "false",
+    Rule::Any,
+    Acts,
+    [],
+    "Whether each key must be null, or name a schema that its subject has in the schema registry."
+);
+
+static KEY_STRATEGY: ConfigKey = key!(
+    "confluent.key.subject.name.strategy",
+    String = "io.confluent.kafka.serializers.subject.TopicNameStrategy",
+    Rule::OneOf(STRATEGIES),
+    Acts,
+    [],
+    "The subject of keys: TOPIC-key, the full name of the key's type, or TOPIC- and that name."
+);
+
+static VALUE_VALIDATION: ConfigKey = key!(
+    "confluent.value.schema.validation",
+    Boolean = "false",
+    Rule::Any,
+    Acts,
+    [],
+    "Whether each value must be null, or name a schema that its subject has in the schema registry."
+);
+
+static VALUE_STRATEGY: ConfigKey = key!(
+    "confluent.value.subject.name.strategy",
+    String = "io.confluent.kafka.serializers.subject.TopicNameStrategy",
+    Rule::OneOf(STRATEGIES),
+    Acts,
+    [],
+    "The subject of values: TOPIC-value, the full name of the value's type, or TOPIC- and that \
+     name."
+);
+
+static VALIDATION_LEVEL: ConfigKey = key!(
+    "schema.validation.level",
+    String = "id",
+    Rule::OneOf(&["id", "payload"]),
+    Acts,
+    [],
+    "What schema validation checks: \"id\" only that the schema is registered; \"payload\" also \
+     that the data fits it."
+);
+
+static VALIDATION_MODE: ConfigKey = key!(
+    "schema.validation.mode",
+    String = "reject",
+    Rule::OneOf(&["reject", "count"]),
+    Acts,
+    [],
+    "What happens to a record that fails schema validation: \"reject\" fails its batch; \
+     \"count\" stores it, and counts it in synod_topic_schema_violations_total."
+);
 
 /// Kafka 4.4's permission to write dead letters to a topic.
 pub static DEAD_LETTERS_ENABLE: ConfigKey = key!(
@@ -82,6 +153,28 @@ pub static DELETION_PROTECTION: ConfigKey = key!(
     Acts,
     [],
     "Whether requests to delete this topic are rejected. Retention and DeleteRecords still apply."
+);
+
+/// Forbids deleting a topic's records before their retention ends.
+static RECORD_PROTECTION: ConfigKey = key!(
+    "record.protection",
+    Boolean = "false",
+    Rule::Any,
+    Acts,
+    [],
+    "Whether requests to delete, trim or purge this topic, and settings that would keep fewer of \
+     its records, are rejected. Its current retention still applies, and stops following defaults."
+);
+
+/// Deletes the records that all groups have finished.
+pub static FINISHED_RETENTION: ConfigKey = key!(
+    "retention.finished.ms",
+    Long = "-1",
+    Rule::Range(-1, MAX),
+    Acts,
+    [],
+    "The age in milliseconds from which records are deleted once all queues and groups that read \
+     this topic have finished them; -1 to keep them. At least one must be a share group."
 );
 
 /// The lock that fences a topic's producers.

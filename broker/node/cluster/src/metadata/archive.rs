@@ -1,7 +1,7 @@
 //! Cluster metadata about the object store: each partition's objects, the backups, and the job
 //! that makes or restores one. Manifests and backups store these types too.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -9,6 +9,12 @@ use serde::{Deserialize, Serialize};
 use synod_wire::backup::{BackupInfo, JobStatus};
 
 use super::TopicId;
+use super::image::ConfigMap;
+
+/// A field that an earlier release lacks is written only once it is used.
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
 
 /// An immutable object, with what is needed to verify it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -64,6 +70,19 @@ pub struct Archived {
     pub restored: Option<(u32, u64)>,
     /// Producer ids before this offset may be those of another cluster.
     pub own_start: u64,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub repair: Repair,
+}
+
+/// The pass that reads a tiered partition's objects, and replaces those that are corrupt.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Repair {
+    /// The [`ArchiveState::repair_id`] for which it began.
+    pub id: u64,
+    /// The offsets that it has yet to read.
+    pub unchecked: Range<u64>,
+    /// From the first to the last offset that it could neither read nor replace.
+    pub unreadable: Option<Range<u64>>,
 }
 
 impl Archived {
@@ -79,6 +98,13 @@ impl Archived {
         if self.is_tiered { self.stable_end.max(self.start) } else { 0 }
     }
 
+    /// The tiered offsets among which some are known to be unreadable.
+    #[must_use]
+    pub fn unreadable(&self) -> Option<Range<u64>> {
+        let offsets = self.repair.unreadable.as_ref().filter(|_| self.is_tiered)?;
+        Some(offsets.start.max(self.start)..offsets.end).filter(|it| !it.is_empty())
+    }
+
     /// Bytes of batches in the store.
     #[must_use]
     pub fn size(&self) -> u64 {
@@ -86,7 +112,7 @@ impl Archived {
     }
 }
 
-/// A complete backup.
+/// A backup whose upload has ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backup {
     pub info: BackupInfo,
@@ -96,9 +122,20 @@ pub struct Backup {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Task {
-    Backup { name: String, is_full: bool, is_scheduled: bool },
+    Backup {
+        name: String,
+        is_full: bool,
+        is_scheduled: bool,
+    },
     RestoreCluster(Backup),
-    RestoreTopic { backup: Backup, topic: String, name: String, id: TopicId },
+    RestoreTopic {
+        backup: Backup,
+        topic: String,
+        name: String,
+        id: TopicId,
+        #[serde(default, skip_serializing_if = "is_default")]
+        skips_corrupt: bool,
+    },
 }
 
 impl Task {
@@ -123,6 +160,9 @@ pub struct Job {
     pub status: JobStatus,
     /// No compaction begins, because it would remove records that the cut needs.
     pub holds_compaction: bool,
+    /// It holds back neither retention nor compaction, because it is stuck or a disk is low.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_yielding: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -136,8 +176,36 @@ pub struct ArchiveState {
     pub history: Vec<JobStatus>,
     /// The name of the backup from which this cluster was restored.
     pub origin: Option<String>,
-    /// The clusters whose objects this one may delete.
+    /// The clusters that an operator has declared ended, so this one may delete their objects.
     pub adopted: BTreeSet<String>,
+    /// The number of each one's last claims at that time. Later claims show that it still runs.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub adopted_claims: BTreeMap<String, u64>,
+    /// The number of the claims that this cluster has last begun to publish.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub claims_number: u64,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub cleanup: CleanupState,
+    /// The end of the metadata log when all tiered partitions last had to begin a [`Repair`].
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub repair_id: u64,
+    /// The newest scheduled backup that was read whole and found intact.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub intact_backup: Option<u64>,
+    /// The backups of which an object was found missing or corrupt.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub corrupt_backups: BTreeSet<u64>,
+    /// Set from a restore until the operator resumes retention: the old cluster's topic defaults.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub retention_pause: Option<ConfigMap>,
+}
+
+/// The result of the last pass that deletes unused objects.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CleanupState {
+    /// Lists the candidates for deletion.
+    pub ledger: Option<ObjectRef>,
+    pub problem: Option<String>,
 }
 
 /// All about the store that does not belong to one partition.
@@ -149,10 +217,46 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// Whether a backup is being made. Retention keeps what it has yet to upload.
+    /// Whether a backup is being made.
     #[must_use]
     pub fn is_backing_up(&self) -> bool {
         matches!(self.state.job, Some(Job { task: Task::Backup { .. }, .. }))
+    }
+
+    /// Whether a backup is being made, and is not stuck.
+    #[must_use]
+    pub fn is_backup_advancing(&self) -> bool {
+        self.is_backing_up()
+            && self.state.job.as_ref().is_some_and(|it| it.status.problem.is_none())
+    }
+
+    /// Whether retention keeps the records that a backup has yet to upload.
+    #[must_use]
+    pub fn holds_records(&self) -> bool {
+        matches!(self.state.job, Some(Job { task: Task::Backup { .. }, is_yielding: false, .. }))
+    }
+
+    /// Whether no compaction may begin.
+    #[must_use]
+    pub fn holds_compaction(&self) -> bool {
+        matches!(self.state.job, Some(Job { holds_compaction: true, is_yielding: false, .. }))
+    }
+
+    /// Whether no record, job or group offset expires, because the cluster was just restored.
+    #[must_use]
+    pub fn is_retention_paused(&self) -> bool {
+        self.state.retention_pause.is_some()
+    }
+
+    #[must_use]
+    pub fn backup(&self, id: u64) -> Option<&Arc<Backup>> {
+        self.backups.iter().find(|it| it.info.id == id)
+    }
+
+    /// The backups that are neither partial nor known to be corrupt, the oldest first.
+    pub fn complete_backups(&self) -> impl DoubleEndedIterator<Item = &BackupInfo> {
+        let all = self.backups.iter().map(|it| &it.info);
+        all.filter(|it| it.lacks.is_none() && !self.state.corrupt_backups.contains(&it.id))
     }
 
     pub(super) fn is_unused(&self) -> bool {

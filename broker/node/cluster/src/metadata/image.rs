@@ -8,9 +8,12 @@ mod archive;
 mod brokers;
 mod deleted;
 mod group_configs;
+mod implied_queues;
 mod loads;
 mod mirrors;
 mod pins;
+mod queue_access;
+mod queues;
 mod retired;
 mod salvage;
 mod state_machine;
@@ -27,6 +30,7 @@ pub(super) use self::deleted::DELETED_SUFFIX;
 use self::group_configs::GroupConfigs;
 pub use self::loads::Load;
 use self::loads::Loads;
+use self::queues::Queues;
 pub use self::retired::RetiredRounds;
 pub use self::salvage::Salvage;
 use super::archive::{Archived, Catalog};
@@ -59,6 +63,7 @@ pub struct MetadataImage {
     broker_configs: Arc<BTreeMap<BrokerId, ConfigMap>>,
     default_configs: Arc<ConfigMap>,
     groups: GroupConfigs,
+    queues: Queues,
     mirrors: Arc<Vec<Arc<Mirror>>>,
     catalog: Arc<Catalog>,
     security: SecurityImage,
@@ -343,7 +348,7 @@ impl MetadataImage {
     }
 
     fn apply_record(&mut self, record: &MetadataRecord) -> Applied {
-        use MetadataRecord::{BrokerRegistered, ClusterFormed, SnapshotBegun};
+        use MetadataRecord::{BrokerRegistered, ClusterFormed, SnapshotBegun, TopicSoftDeleted};
         let begins = matches!(record, ClusterFormed { .. } | SnapshotBegun { .. });
         ensure(begins || self.cluster_id.is_some(), "the first record must form the cluster")?;
         match record {
@@ -389,9 +394,7 @@ impl MetadataImage {
                 self.set_lost(*broker, *incarnation, false)?;
             }
             MetadataRecord::TopicDeleted { topic } => self.delete_topic(*topic)?,
-            MetadataRecord::TopicSoftDeleted { topic, time_ms } => {
-                self.set_deleted(*topic, Some(*time_ms))?;
-            }
+            TopicSoftDeleted { topic, time_ms } => self.set_deleted(*topic, Some(*time_ms))?,
             MetadataRecord::TopicUndeleted { topic } => self.set_deleted(*topic, None)?,
             MetadataRecord::RoundsRetired { name, round } => self.retire(name, *round),
             MetadataRecord::ConfigSet { resource, name, value } => {
@@ -411,6 +414,9 @@ impl MetadataImage {
             MetadataRecord::LeadersPinned { topic, partitions } => self.pin(*topic, partitions)?,
             MetadataRecord::LeadersUnpinned { topic } => self.unpin(*topic)?,
             MetadataRecord::GroupConfigured { group, configs } => self.groups.set(group, configs),
+            MetadataRecord::QueueChanged { name, queue, deleted } => {
+                self.set_queue(name, queue.as_ref(), deleted.as_ref());
+            }
             MetadataRecord::VersionRaised { version } => self.raise_version(*version)?,
             MetadataRecord::MembershipChanged { membership } => self.set_membership(membership)?,
             MetadataRecord::SnapshotEnded => {

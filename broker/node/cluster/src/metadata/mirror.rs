@@ -79,7 +79,7 @@ pub struct MirroredPartition {
 /// A partition's promise to copy nothing more.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seal {
-    /// The end of the copied batches.
+    /// The end of the log before the abort markers. See also [`MirroredPartition::common_end`].
     pub copied_end: u64,
     /// The end of the abort markers that follow them; `None` until those are decided.
     pub end: Option<u64>,
@@ -119,9 +119,37 @@ impl MirroredPartition {
         epochs.into_iter().flatten().find(|epoch| *epoch >= 0)
     }
 
+    /// For a sealed partition: the end of the records that it has in common with the source. A
+    /// reversed mirror that has copied nothing may have records of its own after them.
+    #[must_use]
+    pub fn common_end(&self) -> Option<u64> {
+        let sealed_end = self.seal.as_ref()?.copied_end;
+        if self.epoch_before(sealed_end).is_some() {
+            return Some(sealed_end);
+        }
+        let divergent_start = self.divergent.as_ref().map(|it| it.start);
+        [Some(sealed_end), self.shared_end, divergent_start].into_iter().flatten().min()
+    }
+
     /// The offset from which on producer ids are this cluster's own.
     #[must_use]
     pub fn own_start(&self) -> Option<u64> {
         self.seal.as_ref()?.end
+    }
+}
+
+#[test]
+fn common_end_excludes_the_records_that_a_reversed_mirror_had_of_its_own() {
+    for (shared_end, divergent, epochs, expected) in [
+        (None, None, vec![(0, 1)], 20),
+        (Some(10), Some(10..10), vec![(10, 1)], 20),
+        (Some(10), Some(10..20), vec![], 10),
+        (Some(10), None, vec![], 10),
+        (Some(30), Some(5..20), vec![], 5),
+        (Some(30), Some(20..20), vec![(20, 1)], 20),
+    ] {
+        let seal = Some(Seal { copied_end: 20, ..Seal::default() });
+        let known = MirroredPartition { shared_end, divergent, epochs, seal, ..Default::default() };
+        assert_eq!(known.common_end(), Some(expected), "{known:?}");
     }
 }

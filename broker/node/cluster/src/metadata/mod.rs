@@ -13,6 +13,8 @@ mod kv_endpoint;
 pub mod membership;
 pub mod mirror;
 mod names;
+pub mod queue;
+pub mod queue_configs;
 pub mod record;
 pub(crate) mod replica_change;
 mod topic_map;
@@ -21,12 +23,14 @@ pub use compaction::CompactionImage;
 pub use error::{AdminError, AdminErrorKind};
 pub use ids::{BrokerId, IncarnationId, TopicId};
 pub use image::{MetadataImage, PartitionImage, TopicImage};
-pub use internal_topics::{KV_TOPIC, is_internal};
+pub use internal_topics::{
+    InternalTopic, KV_TOPIC, SCHEMAS_TOPIC, is_internal, is_open_to_clients,
+};
 pub use membership::Membership;
 pub use names::{METADATA_TOPIC, learn as learn_names, named, named_all, note as note_name};
 pub use record::{
-    ARCHIVE_LEVEL, GROWTH_LEVEL, JOB_LEVEL, LEVEL, MIRROR_LEVEL, MetadataRecord, QUEUE_LEVEL,
-    TRANSACTION_LEVEL,
+    ARCHIVE_LEVEL, CLAIMS_LEVEL, DEFINITION_LEVEL, GROWTH_LEVEL, JOB_LEVEL, LEVEL, MIRROR_LEVEL,
+    MetadataRecord, PAGE_LEVEL, QUEUE_LEVEL, SCHEMA_LEVEL, SQS_LEVEL, TRANSACTION_LEVEL,
 };
 pub use replica_change::ReplicaChange;
 pub use topic_map::TopicMap;

@@ -18,6 +18,7 @@ use super::ids::{BrokerId, IncarnationId, TopicId};
 use super::image::{BrokerImage, ConfigMap, RetiredRounds, TopicImage};
 use super::membership::Membership;
 use super::mirror::{Mirror, MirrorChange};
+use super::queue::{DeletedQueue, QueueImage};
 use super::replica_change::ReplicaChange;
 use crate::security::Change;
 
@@ -239,6 +240,12 @@ pub enum MetadataRecord {
     LeadersUnpinned { topic: TopicId },
     /// The topic of this name is being deleted. The next one of the name begins above `round`.
     RoundsRetired { name: String, round: u32 },
+    /// A name has exactly this queue, and this deleted one, from now on. Snapshots repeat it.
+    QueueChanged {
+        name: String,
+        queue: Option<Arc<QueueImage>>,
+        deleted: Option<Arc<DeletedQueue>>,
+    },
 }
 
 impl From<Membership> for MetadataRecord {
@@ -306,6 +313,10 @@ pub const JOB_LEVEL: u16 = 8;
 /// The level from which there are backups and tiered topics.
 pub const ARCHIVE_LEVEL: u16 = 8;
 
+/// The level from which clusters publish their claims in the object store, tiered objects are
+/// repaired, backups may be partial, and a restore pauses retention.
+pub const CLAIMS_LEVEL: u16 = 9;
+
 /// The level from which WAL files may have format 3.
 pub const WAL_OVERLAP_LEVEL: u16 = 8;
 
@@ -315,8 +326,24 @@ pub const TRAFFIC_LEVEL: u16 = 8;
 /// The level from which a partition stays pinned when its leader or its replicas change.
 pub const PIN_LEVEL: u16 = 9;
 
+/// The level from which the states of share partitions have pages.
+pub const PAGE_LEVEL: u16 = 9;
+
+/// The level from which queues deliver runs of one key and records of a minimum age, accept older
+/// receipts for a deletion, and can have 50 tags.
+pub const SQS_LEVEL: u16 = 9;
+
+/// The level from which a queue is a record, and topics can delete their finished records.
+pub const DEFINITION_LEVEL: u16 = 9;
+
+/// The level from which all brokers enforce `record.protection`.
+pub const RECORD_PROTECTION_LEVEL: u16 = 9;
+
 /// The level from which a topic continues the leader epochs of a deleted one with its name.
 pub const RETIRED_ROUND_LEVEL: u16 = 9;
+
+/// The level from which there is a schema registry, and topics can validate their records.
+pub const SCHEMA_LEVEL: u16 = 9;
 
 /// The cluster without its topics, as a snapshot has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -417,7 +444,7 @@ pub enum MetadataDecodeError {
 }
 
 /// Names of all kinds, to tell a newer kind from a corrupt record.
-const KINDS: [&str; 31] = [
+const KINDS: [&str; 32] = [
     "cluster_formed",
     "controller_elected",
     "broker_registered",
@@ -449,6 +476,7 @@ const KINDS: [&str; 31] = [
     "leaders_pinned",
     "leaders_unpinned",
     "rounds_retired",
+    "queue_changed",
 ];
 
 impl MetadataRecord {

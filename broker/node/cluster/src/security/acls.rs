@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 use serde::{Deserialize, Serialize};
-use synod_wire::security::{Acl, Operation, PatternType, Permission, ResourceType};
+use synod_wire::security::{Acl, Operation, PatternType, Permission, ResourceType, UNKNOWN_GROUPS};
 
 /// As a resource's name: all of them. As a host: any.
 const WILDCARD: &str = "*";
 const EVERYBODY: &str = "User:*";
+const GROUP: &str = "Group:";
 
 /// All rules by resource, then by principal: a decision looks only at those that concern it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -25,7 +26,7 @@ type ByPrincipal = Map<Arc<str>, Set<Acl>>;
 pub struct Access<'a> {
     /// With its type: `User:alice`.
     pub principal: &'a str,
-    /// The groups in the user's token: `Group:billing`.
+    /// The groups in the user's token: `Group:billing`, or only [`UNKNOWN_GROUPS`].
     pub groups: &'a [String],
     pub host: IpAddr,
     pub operation: Operation,
@@ -154,15 +155,26 @@ impl Access<'_> {
         [self.principal].into_iter().chain(self.groups.iter().map(String::as_str))
     }
 
+    pub fn has_unknown_groups(&self) -> bool {
+        self.groups == [UNKNOWN_GROUPS]
+    }
+
     /// Of a resource's rules, those that are about this.
     fn rules<'a>(&self, rules: &'a ByPrincipal) -> impl Iterator<Item = &'a Acl> {
         let own = self.principals().chain([EVERYBODY]).filter_map(|it| rules.get(it));
-        own.flatten().filter(|acl| {
+        let possible = self.has_unknown_groups().then(|| group_denials(rules));
+        own.flatten().chain(possible.into_iter().flatten()).filter(|acl| {
             let is_host =
                 || acl.host.parse().is_ok_and(|it: IpAddr| it.to_canonical() == self.host);
             covers(acl, self.operation) && (acl.host == WILDCARD || is_host())
         })
     }
+}
+
+fn group_denials(rules: &ByPrincipal) -> impl Iterator<Item = &Acl> {
+    let following = rules.range::<str, _>((Included(GROUP), Unbounded));
+    let of_groups = following.take_while(|(principal, _)| principal.starts_with(GROUP));
+    of_groups.flat_map(|(_, acls)| acls).filter(|it| it.permission == Permission::Deny)
 }
 
 /// Whoever may use or change something may look at it. A denial implies nothing.

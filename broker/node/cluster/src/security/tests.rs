@@ -34,6 +34,22 @@ fn allow_acl_implies_describe_and_deny_acl_implies_nothing() {
 }
 
 #[test]
+fn unknown_groups_get_the_denials_of_all_groups_and_nothing_else() {
+    let groups = [synod_wire::security::UNKNOWN_GROUPS.into()];
+    let access = Access { groups: &groups, ..alice(Read) };
+    for (permission, operation, principal, applies) in [
+        (Deny, Read, "Group:interns", true),
+        (Deny, Write, "Group:interns", false),
+        (Deny, Read, "User:bob", false),
+        (Allow, Read, "Group:staff", false),
+    ] {
+        let rule = Acl { principal: principal.into(), ..acl(permission, operation, Prefixed, "a") };
+        let acls = image(&[rule]).acls;
+        assert_eq!(matches!(acls.decide(&access, "ab"), Decision::Rule(_)), applies, "{acls:?}");
+    }
+}
+
+#[test]
 fn acl_host_matches_any_notation_of_its_address() {
     for (host, fits) in [("::1", true), ("0:0:0:0:0:0:0:1", true), ("::2", false), ("x", false)] {
         let acls = image(&[Acl { host: host.into(), ..acl(Allow, All, Literal, "a") }]).acls;

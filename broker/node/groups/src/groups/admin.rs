@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use synod_cluster::metadata::TopicId;
+use synod_log::key::PartitionKey;
 use synod_wire::Str;
 
 use super::classic::group::Phase;
@@ -17,7 +19,8 @@ use super::state::GroupFacts;
 impl Coordinator {
     pub(super) fn list(&self) -> Vec<Listed> {
         let mut all: BTreeMap<&Str, Listed> = BTreeMap::new();
-        for (id, facts) in self.state().groups().filter(|(id, _)| !is_reserved(id)) {
+        let is_hidden = |id, facts| is_reserved(id) || self.is_of_deleted_queue(id, facts);
+        for (id, facts) in self.state().groups().filter(|(id, facts)| !is_hidden(id, facts)) {
             let (state, group_type) = (facts.resting_state().0, facts.group_type());
             let protocol_type = match group_type {
                 GroupType::Classic => resting_type(facts),
@@ -31,6 +34,16 @@ impl Coordinator {
             all.insert(id, Listed { group: id.clone(), protocol_type, state, group_type });
         }
         all.into_values().collect()
+    }
+
+    /// Such a group stays only for the case that the queue's topics are restored.
+    fn is_of_deleted_queue(&self, id: &str, facts: &GroupFacts) -> bool {
+        let image = &self.modern.image;
+        let is_deleted = |key: &PartitionKey| image.deleted_topic(TopicId::of(*key)).is_some();
+        image.deleted_queue(id).is_some()
+            && !facts.has_members()
+            && !facts.partitions.is_empty()
+            && facts.partitions.keys().all(is_deleted)
     }
 
     pub(super) fn describe(&self, ids: &[Str]) -> Vec<Option<Described>> {

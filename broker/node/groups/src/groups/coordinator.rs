@@ -39,7 +39,7 @@ pub struct Coordinator {
     pub(super) state_epoch: u64,
     reminders: Option<Reminders>,
     /// Where the rest of the broker sees the groups.
-    shown: Shown,
+    pub(super) shown: Shown,
     /// The owner's time at the last step; the coordinator's own goes on in bounded steps.
     seen_mono_ms: u64,
 }

@@ -32,6 +32,9 @@ impl Coordinator {
 
     /// Looks at the offsets of a few groups, from time to time.
     pub(super) fn expire_offsets(&mut self) {
+        if self.modern.image.catalog().is_retention_paused() {
+            return;
+        }
         let now = self.context.now;
         if self.retention.queue.is_empty() {
             if now.mono_ms < self.retention.next_mono_ms {
@@ -52,7 +55,7 @@ impl Coordinator {
                 if let Some(facts) = state.group(&id) {
                     expire(&id, facts, &image, &age, now_ms, retention_ms, &mut records);
                     // A topic may have been deleted while the group had no coordinator.
-                    records.extend(deletions(&id, &facts.partitions, |it| image.has_deleted(it)));
+                    records.extend(deletions(&id, facts, |it| image.has_deleted(it)));
                 }
             }
             (records, ())
@@ -72,7 +75,7 @@ impl Coordinator {
                     partition: partition.clone(),
                 }));
                 let is_deleted = |topic: TopicId| deleted.contains(&Uuid(topic.bytes()));
-                records.extend(deletions(id, &facts.partitions, is_deleted));
+                records.extend(deletions(id, facts, is_deleted));
             }
             (records, ())
         };

@@ -10,7 +10,7 @@ use synod_wire::Str;
 use super::classic::group::Group;
 use super::classic::member::Member;
 use super::error::GroupError;
-use super::partition_state::StateRecord;
+use super::partition_state::{PageRecord, StateRecord};
 use super::record::GroupRecord;
 use super::request::{Join, Protocol};
 use super::size::{MEMBER_SIZE, Size, len};
@@ -139,6 +139,7 @@ impl GroupMemory {
     ) -> Result<(), GroupError> {
         let facts = state.group(group);
         let (mut growth, mut deferred) = (Size::ZERO, 0);
+        let mut freed = Size::ZERO;
         let offset_growth = |partition, offset| {
             let before = facts.and_then(|it| it.offsets.get(partition));
             Size::of_offset(partition, offset)
@@ -165,9 +166,15 @@ impl GroupMemory {
                     let before = before.map_or(Size::ZERO, |it| Size::of_state(it));
                     growth = growth + (Size::of_state(stored) - before);
                 }
+                GroupRecord::Page(PageRecord { partition, offset, data, .. }) => {
+                    let before = facts.and_then(|it| it.pages.get(&(*partition, *offset)));
+                    freed = freed + before.map_or(Size::ZERO, |page| Size::of_page(page));
+                    growth = growth + data.as_deref().map_or(Size::ZERO, Size::of_page);
+                }
                 _ => {}
             }
         }
+        growth = growth - freed;
         self.charge(state.size());
         let (owner, held) = (shown(group), facts.map_or(Size::ZERO, |it| it.size));
         let offsets = growth.offsets + deferred;

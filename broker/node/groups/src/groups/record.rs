@@ -14,7 +14,7 @@ use synod_wire::offsets_topic::{
 };
 use synod_wire::{EncodeError, Str, Uuid};
 
-use super::partition_state::{StateRecord, StoredState};
+use super::partition_state::{PageRecord, StateRecord, StoredState};
 
 /// A partition of a topic, by name: groups may commit offsets of topics that no longer exist.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -128,6 +128,8 @@ pub enum GroupRecord {
     },
     /// The state of a partition was stored or deleted.
     State(StateRecord),
+    /// A page of such a state was stored or deleted.
+    Page(PageRecord),
     /// A part of a consumer group or a share group.
     Modern(ModernRecord),
     /// A record of a kind that this version does not know, passed over as every reader does.
@@ -165,6 +167,7 @@ impl GroupRecord {
             }
             Self::GroupGone { group } => (group_key(group), None),
             Self::State(record) => return Ok(record.encode()),
+            Self::Page(record) => return Ok(record.encode()),
             Self::Modern(record) => {
                 return record.encode().map(|(key, value)| EncodedRecord { key: Some(key), value });
             }
@@ -210,6 +213,7 @@ impl GroupRecord {
                 }
             }
             (OffsetsKey::Other(StateRecord::KEY), _) => Self::State(StateRecord::decode(record)?),
+            (OffsetsKey::Other(PageRecord::KEY), _) => Self::Page(PageRecord::decode(record)?),
             (OffsetsKey::Other(_), value) => {
                 ModernRecord::decode(&key, value.as_deref())?.map_or(Self::Unknown, Self::Modern)
             }

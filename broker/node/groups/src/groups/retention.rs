@@ -99,7 +99,7 @@ pub(super) fn delete_records(id: &Str, facts: &GroupFacts, records: &mut Vec<Gro
         group: id.clone(),
         partition: partition.clone(),
     });
-    records.extend(offsets.chain(deletions(id, &facts.partitions, |_| true)));
+    records.extend(offsets.chain(deletions(id, facts, |_| true)));
     records.extend(facts.modern.iter().flat_map(|group| group.tombstones(id)));
     if facts.stored.is_some() {
         records.push(GroupRecord::GroupGone { group: id.clone() });

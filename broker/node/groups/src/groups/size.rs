@@ -2,6 +2,7 @@
 
 use std::ops::{Add, Sub};
 
+use bytes::Bytes;
 use synod_wire::Str;
 
 use super::modern::ModernGroup;
@@ -18,6 +19,9 @@ const OFFSET_SIZE: u64 = 256;
 const STATE_SIZE: u64 = 320;
 
 const STATE_DATA_SIZE: usize = 256;
+
+/// Likewise of a page of a state.
+const PAGE_SIZE: u64 = 256;
 
 /// Likewise of a member.
 pub(super) const MEMBER_SIZE: u64 = 512;
@@ -49,6 +53,10 @@ impl Size {
     pub(super) fn of_state(stored: &StoredState) -> Size {
         let data = stored.state.as_ref().map_or(0, |it| it.data.len()).max(STATE_DATA_SIZE);
         Size { offsets: STATE_SIZE + data as u64, ..Size::ZERO }
+    }
+
+    pub(super) fn of_page(page: &Bytes) -> Size {
+        Size { offsets: PAGE_SIZE + page.len() as u64, ..Size::ZERO }
     }
 
     pub(super) fn of_modern(group: &ModernGroup) -> Size {

@@ -8,7 +8,7 @@ use synod_cluster::state_log::{EncodedRecord, StateError, StateMachine};
 use synod_wire::Str;
 
 use super::modern::{GroupType, ModernGroup};
-use super::partition_state::{StateRecord, States};
+use super::partition_state::{PageRecord, Pages, StateRecord, States};
 use super::record::{CommittedOffset, GroupRecord, StoredGroup, TopicPartition, set};
 use super::size::Size;
 
@@ -35,6 +35,7 @@ pub struct GroupFacts {
     pub pending: Map<(TopicPartition, i64), Arc<CommittedOffset>>,
     /// The states of its share partitions, or of schedules.
     pub partitions: States,
+    pub(super) pages: Pages,
     pub(super) size: Size,
 }
 
@@ -187,6 +188,11 @@ impl StateMachine for GroupsState {
             GroupRecord::State(StateRecord { group, partition, stored }) => {
                 self.change(group, stored.as_ref(), Size::of_state, |facts, stored| {
                     set(&mut facts.partitions, *partition, stored)
+                });
+            }
+            GroupRecord::Page(PageRecord { group, partition, offset, data }) => {
+                self.change(group, data.as_ref(), Size::of_page, |facts, data| {
+                    set(&mut facts.pages, (*partition, *offset), data)
                 });
             }
             GroupRecord::Modern(record) => {

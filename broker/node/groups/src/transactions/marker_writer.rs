@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use synod_cluster::metadata::{KV_TOPIC, MetadataImage, is_internal};
+use synod_cluster::metadata::{MetadataImage, is_internal, is_open_to_clients};
 use synod_cluster::reply::Reply;
 use synod_log::batch::Marker;
 use synod_replica::calls::Calls;
@@ -117,7 +117,7 @@ fn led(
     topic: &str,
     index: i32,
 ) -> Result<Arc<PartitionView>, ErrorCode> {
-    if topic == KV_TOPIC {
+    if !is_open_to_clients(topic) {
         return Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
     }
     // A marker without a number is an administrator's.

@@ -102,7 +102,8 @@ impl Queue {
                 limits.max_records = limits.max_records.min(self.pace.max_records());
             }
         }
-        if pieces.is_empty() {
+        let is_repeated = !pieces.is_empty();
+        if !is_repeated {
             delivery.stall = self.choose(worker, claim, search, &mut pieces).err();
         }
         let (mut size, mut included) = (0, 0);
@@ -117,15 +118,68 @@ impl Queue {
             included += pieces.len();
         }
         pieces.truncate(included);
+        if !is_repeated {
+            self.turns.handle_delivered(&pieces, search.end());
+        }
         delivery.is_alone |= pieces.iter().any(|it| is_last_try(it.attempts, search.settings));
         delivery.acquired.ranges = self.lock(worker, &pieces, search);
         delivery.acquired.receipt_key = self.records.receipt_key.unwrap_or_default();
         delivery
     }
 
-    /// Collects the lowest records that the worker may have.
+    /// Collects the records of one delivery, ascending. A plain share group gets the lowest ones,
+    /// as in Kafka.
     fn choose(
         &mut self,
+        worker: &Worker,
+        claim: Claim,
+        search: &mut Search<'_, '_>,
+        pieces: &mut Vec<Piece>,
+    ) -> Result<(), Stall> {
+        let settings = search.settings;
+        let mut preferred = [None, None];
+        match worker {
+            Worker::Receiver(receiver) if settings.ordered_by_key && receiver.takes_runs => {
+                let max_count = claim.left.max_records.min(self.free_locks(worker, settings));
+                let result = self.choose_runs(max_count as usize, search, pieces);
+                pieces.sort_unstable_by_key(|piece| piece.offsets.start);
+                return result;
+            }
+            _ if settings.ordered_by_key => {}
+            Worker::Member(_) if !settings.has_record_limit => {}
+            _ => preferred = self.turns.preferred(&self.records, self.max_retrying()),
+        }
+        for offsets in preferred.into_iter().chain([Some(0..u64::MAX)]).flatten() {
+            if pieces.is_empty() {
+                self.choose_within(offsets, worker, claim, search, pieces)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Collects the first record of some keys, each with as many of its successors as fit.
+    fn choose_runs(
+        &mut self,
+        max_count: usize,
+        search: &mut Search<'_, '_>,
+        pieces: &mut Vec<Piece>,
+    ) -> Result<(), Stall> {
+        let mut from = 0;
+        while pieces.len() < max_count
+            && let Some(heads) = self.next(from..u64::MAX, search)?
+        {
+            let head = heads.offsets.start;
+            from = head + 1;
+            pieces.push(Piece { offsets: head..from, ..heads });
+            self.add_successors(head, max_count - pieces.len(), search, pieces)?;
+        }
+        Ok(())
+    }
+
+    /// Collects the lowest records within `offsets` that the worker may have.
+    fn choose_within(
+        &mut self,
+        offsets: Range<u64>,
         worker: &Worker,
         claim: Claim,
         search: &mut Search<'_, '_>,
@@ -137,10 +191,13 @@ impl Queue {
         if claim.left.is_exact {
             hard = hard.min(soft);
         }
-        let (mut count, mut from, mut is_reduced, mut suspects) = (0, 0, false, None);
+        let mut count = 0;
+        let mut from = offsets.start;
+        let mut is_reduced = false;
+        let mut suspects = None;
         while count < hard {
             let until =
-                if count < soft { u64::MAX } else { pieces.last().map_or(0, |it| it.batch.end) };
+                if count < soft { offsets.end } else { pieces.last().map_or(0, |it| it.batch.end) };
             let Some(mut piece) = self.next(from..until, search)? else { break };
             from = piece.offsets.end;
             let is_last = is_last_try(piece.attempts, settings);

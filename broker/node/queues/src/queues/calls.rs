@@ -1,5 +1,5 @@
 //! The requests that reach a share partition from any broker. All but [`Resume`] need cluster
-//! version 8.
+//! version 8, and [`ReceiveRuns`] and [`FindTime`] version 9.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use synod_log::key::PartitionKey;
 use synod_replica::calls::{Call, Calls};
 use synod_wire::jobs::{Outcome, ReceiptError};
 
+use super::share_partition::offset_at;
 use super::{
     Ack, Acquired, Action, Fetch, FetchLimits, Fetched, QueueError, QueueRequest, Receipt,
     ReceiptKey, Worker,
@@ -51,6 +52,9 @@ pub struct Receiver {
     pub lock_ms: Option<u64>,
     /// Random. A share partition that has no key yet takes it.
     pub new_key: ReceiptKey,
+    /// Set by [`ReceiveRuns`], because the encoding of this type is fixed.
+    #[serde(skip)]
+    pub takes_runs: bool,
 }
 
 impl Receive {
@@ -79,6 +83,41 @@ impl Call for Receive {
 
     fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
         calls.serve(key, self.request(key, reply));
+    }
+}
+
+/// As [`Receive`]. In an ordered queue, a record may come with its successors.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ReceiveRuns(pub Receive);
+
+impl Call for ReceiveRuns {
+    const KIND: i16 = -40;
+    type Response = Result<Acquired, QueueError>;
+
+    fn serve(mut self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
+        self.0.receiver.takes_runs = true;
+        self.0.serve(key, calls, reply);
+    }
+}
+
+/// Finds the end of the records at the log's start whose timestamps are before this one. It does
+/// not search the object store, so it responds with the log's start unless a local record is
+/// that old.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct FindTime(pub i64);
+
+impl Call for FindTime {
+    const KIND: i16 = -41;
+    type Response = Option<u64>;
+
+    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
+        let Some(view) = calls.view(key) else { return reply.send(None) };
+        calls.spawn(move || {
+            let found = offset_at(None, view.log(), self.0, view.high_watermark());
+            reply.send(
+                found.map(|end| if end > view.reader().local_start() { end } else { view.start() }),
+            );
+        });
     }
 }
 
@@ -119,6 +158,9 @@ pub enum Change {
         offset: u64,
         error: String,
     },
+    /// Counts the records before this offset as expired, unless they are locked or dead letters. It
+    /// needs cluster version 9.
+    Expire(u64),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

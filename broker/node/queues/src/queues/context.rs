@@ -6,12 +6,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use synod_cluster::kafka_config::ShareSettings;
 use synod_cluster::state_log::Now;
-use synod_groups::groups::partition_state::{ReadState, StateError, StateRead, WriteState};
+use synod_groups::groups::partition_state::{
+    ReadState, StateError, StateRead, WritePages, WriteState,
+};
 use synod_log::key::PartitionKey;
 use synod_replica::partition::LogReader;
 use synod_wire::ErrorCode;
 
 use super::batch::LogBatch;
+use super::encoding::Format;
 
 /// What the metadata says about a share partition.
 #[derive(Clone, Debug, Default)]
@@ -20,8 +23,12 @@ pub(super) struct Settings {
     pub(super) topic: Arc<str>,
     /// `None` if the dead-letter topic is not set, does not exist or is not enabled.
     pub(super) target: Option<Target>,
-    /// Whether the cluster version allows the stored form that has locks.
-    pub(super) stores_locks: bool,
+    /// The group was a queue, which is deleted. Only Kafka's clients can start it again.
+    pub(super) is_deleted: bool,
+    /// The newest stored form that the cluster version allows.
+    pub(super) format: Format,
+    /// See [`PAGE_SIZE`](super::PAGE_SIZE).
+    pub(super) page_size: usize,
 }
 
 /// The partition of the dead-letter topic.
@@ -75,6 +82,7 @@ impl Step<'_> {
 pub(super) enum Command {
     Read(ReadState),
     Write(WriteState),
+    WritePages(WritePages),
     Append {
         key: PartitionKey,
         batch: Bytes,

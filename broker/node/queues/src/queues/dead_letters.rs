@@ -70,6 +70,18 @@ impl Archiver {
         }
     }
 
+    /// Returns dead letters to the queue if they have no topic and [may](Records::revive) return.
+    /// The result tells whether there were any.
+    pub(super) fn revive(&mut self, records: &mut Records, settings: &Settings) -> bool {
+        if records.archiving.is_empty() || settings.target.is_some() || !self.sending.is_empty() {
+            return false;
+        }
+        let revived = records.revive(&settings.share);
+        revived.iter().for_each(|offsets| self.due.remove(offsets));
+        self.failure = self.failure.filter(|_| !records.archiving.is_empty());
+        !revived.is_empty()
+    }
+
     fn fail(&mut self, error: ErrorCode, now_ms: u64) {
         self.backoff_ms = (2 * self.backoff_ms).clamp(BACKOFF_MS.start, BACKOFF_MS.end);
         (self.failure, self.retry_ms) = (Some(error), now_ms + self.backoff_ms);
@@ -89,7 +101,8 @@ impl Archiver {
         }
         let Some(letters) = &settings.share.dead_letters else {
             // The group has no dead-letter topic any more.
-            (records.archiving, records.is_dirty) = (RangeMap::default(), true);
+            records.archiving.remove(&(0..u64::MAX));
+            records.is_dirty = true;
             return *self = Archiver::default();
         };
         if std::mem::replace(&mut self.target, settings.target) != settings.target {

@@ -3,6 +3,7 @@
 use synod_cluster::state_log::Now;
 use synod_groups::groups::partition_state::{PartitionState, StateCounts};
 
+use super::encoding::Format;
 use super::records::Records;
 
 /// Keeps the finished records, the delivery counts and the unwritten dead letters. Locks, receipts
@@ -10,10 +11,10 @@ use super::records::Records;
 /// `None` if the state is malformed.
 pub fn exported(state: &PartitionState) -> Option<PartitionState> {
     let (mut records, _) = Records::decode(state.start_offset, &state.data, Now::default())?;
-    for (offsets, lock) in records.acquired.extract(|_| true) {
+    for (offsets, lock) in records.acquired.extract(0..u64::MAX, |_| true) {
         records.undo_delivery(offsets, lock.attempts);
     }
-    for (offsets, retry) in records.retrying.extract(|_| true) {
+    for (offsets, retry) in records.retrying.extract(0..u64::MAX, |_| true) {
         records.available.insert(offsets, retry.attempts);
     }
     // The reader needs no permission for the records, which errors may quote.
@@ -21,7 +22,7 @@ pub fn exported(state: &PartitionState) -> Option<PartitionState> {
     let StateCounts { finished, dead, .. } = state.counts;
     Some(PartitionState {
         start_offset: records.start(),
-        data: records.encode(Now::default(), Some(u32::MAX)),
+        data: records.encode(Format::Locks, u32::MAX, Now::default()),
         counts: StateCounts { finished, dead, ..StateCounts::default() },
     })
 }

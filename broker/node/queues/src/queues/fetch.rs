@@ -87,6 +87,10 @@ struct Progress {
 }
 
 impl Fetch {
+    pub(super) fn is_of_receiver(&self) -> bool {
+        matches!(self.worker, Worker::Receiver(_))
+    }
+
     /// The first partition may use up the limits, so the caller rotates their order.
     pub fn new(
         worker: Worker,

@@ -11,7 +11,7 @@ use super::records::Records;
 const SHORT_LOOK_AHEAD: u64 = 4096;
 
 /// Most runs of blocked records. A run is consecutive offsets of one key, however many.
-const MAX_RUNS: usize = 1 << 16;
+const MAX_RUNS: usize = 1 << 17;
 
 /// While there are this many keys, and this many records are unblocked every [`BUSY_MS`], the
 /// look-ahead stays short. No hot key is the cause then, and a longer one would only enlarge every
@@ -75,6 +75,12 @@ impl KeyOrder {
             self.heads.insert(offset..offset + 1, key);
         }
         self.ready.insert(ready_from..self.end, ());
+    }
+
+    /// The known records that wait for a head, ascending. Some may be finished.
+    pub(super) fn successors(&self, head: u64) -> impl Iterator<Item = u64> {
+        let runs = self.heads.get(head).and_then(|key| self.blocked.get(key.as_ref()?));
+        runs.into_iter().flatten().flat_map(Range::clone)
     }
 
     pub(super) fn handle_returned(&mut self, offsets: Range<u64>) {

@@ -93,7 +93,9 @@ impl Records {
         now_ms: u64,
     ) {
         let is_all = is_planted(PlantedBug::AllLocksReleased);
-        for (offsets, lock) in self.acquired.extract(|lock| lock.is_of(member) || is_all) {
+        for (offsets, lock) in
+            self.acquired.extract(0..u64::MAX, |lock| lock.is_of(member) || is_all)
+        {
             let mut attempts = lock.attempts;
             if (is_clean || lock.is_inherited) && attempts.uncounted < MAX_UNCOUNTED {
                 attempts.uncounted += 1;
@@ -122,7 +124,7 @@ impl Records {
             return;
         }
         let short = Holder::Member(member.clone(), Term::Short);
-        for (offsets, lock) in self.acquired.extract(|lock| lock.holder == short) {
+        for (offsets, lock) in self.acquired.extract(0..u64::MAX, |lock| lock.holder == short) {
             self.lock(offsets, Lock { expiry_ms: lock.expiry_ms.min(end_ms), ..lock });
         }
     }

@@ -9,15 +9,22 @@ use super::cache::{Cache, Need, Stall};
 use super::context::Step;
 use super::key_order::KeyOrder;
 use super::pace::Pace;
-use super::records::{Attempts, Records};
+use super::records::{Attempts, Records, delivery_limit};
+use super::turns::Turns;
 
 /// Most offsets that get a state, or a key, at once.
 const CHUNK: u64 = 4096;
 
 /// With this many records in backoff, or ranges of unwritten dead letters, no record is delivered
 /// for the first time. Together with the look-ahead, these bound the size of the stored state.
-const MAX_RETRYING: u64 = 1 << 15;
+const MAX_RETRYING: u64 = 1 << 20;
 const MAX_ARCHIVING_RANGES: usize = 1 << 13;
+
+/// The limit while each write holds the whole state.
+const MAX_UNPAGED_RETRYING: u64 = 1 << 15;
+
+/// A record whose timestamp is further ahead than this has a wrong one, and is not delayed.
+const MAX_CLOCK_ERROR_MS: u64 = 60_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Queue {
@@ -25,8 +32,11 @@ pub(super) struct Queue {
     /// Only with `share.ordering=key`. It is derived from `records` and the log.
     pub(super) order: Option<KeyOrder>,
     pub(super) pace: Pace,
+    pub(super) turns: Turns,
     /// An earlier leader may have delivered the records before this offset without storing that.
     pub(super) inherited_end: u64,
+    /// Whether the state is stored in pages.
+    pub(super) is_paged: bool,
 }
 
 /// What a search reads with.
@@ -45,9 +55,19 @@ pub(super) struct Piece {
     pub(super) batch: Range<u64>,
 }
 
+/// What becomes of some available records.
+#[derive(Debug)]
+enum Found {
+    Piece(Piece),
+    /// They needed no delivery, and are no longer available.
+    Ended,
+    /// They are younger than the minimum age, as are those after them.
+    NotDue,
+}
+
 impl Search<'_, '_> {
     /// The end of the offsets that the group may read.
-    fn end(&self) -> u64 {
+    pub(super) fn end(&self) -> u64 {
         if self.settings.read_committed { self.step.stable_end } else { self.step.high_watermark }
     }
 
@@ -76,6 +96,22 @@ impl Search<'_, '_> {
             return Ok((false, end, batch.offsets()));
         }
         Ok((has_records, end, batch.offsets()))
+    }
+
+    /// Whether a record has reached the minimum age. If not, a step follows when it has.
+    fn is_due(&mut self, offset: u64, need: Need) -> Result<bool, Stall> {
+        let min_age_ms = self.settings.min_age_ms;
+        if min_age_ms == 0 {
+            return Ok(true);
+        }
+        let timestamp = self.cache.get(offset, need, self.step)?.timestamp();
+        let due_ms = timestamp.saturating_add_unsigned(min_age_ms);
+        let left_ms = u64::try_from(due_ms.saturating_sub(self.step.now.wall_ms)).unwrap_or(0);
+        let must_wait = (1..=min_age_ms + MAX_CLOCK_ERROR_MS).contains(&left_ms);
+        if must_wait {
+            self.step.wake_at(self.step.now.mono_ms + left_ms);
+        }
+        Ok(!must_wait)
     }
 }
 
@@ -116,8 +152,7 @@ impl Queue {
         search: &mut Search<'_, '_>,
     ) -> Result<Option<Piece>, Stall> {
         let (mut from, until) = (offsets.start, offsets.end.min(search.end()));
-        let is_full = self.records.retrying.offset_count() >= MAX_RETRYING
-            || self.records.archiving.range_count() >= MAX_ARCHIVING_RANGES;
+        let is_full = self.is_full();
         loop {
             let Some((offsets, attempts)) = self.next_available(from) else {
                 if self.look_ahead(until, is_full, search)? {
@@ -132,14 +167,70 @@ impl Queue {
                 from = offsets.end;
                 continue;
             }
-            let need = Need { is_parsed: false, is_sequential: false };
-            let (has_records, end, batch) =
-                search.run(&offsets, need, &mut self.records.expired_count)?;
-            if has_records {
-                return Ok(Some(Piece { offsets: offsets.start..end, attempts, batch }));
+            match self.examine(offsets, attempts, search)? {
+                Found::Piece(piece) => return Ok(Some(piece)),
+                Found::Ended => {}
+                Found::NotDue => return Ok(None),
             }
-            self.records.skip(&(offsets.start..end));
         }
+    }
+
+    /// Adds the records that follow `head` in its key, while they can be delivered with it.
+    pub(super) fn add_successors(
+        &mut self,
+        head: u64,
+        max_count: usize,
+        search: &mut Search<'_, '_>,
+        pieces: &mut Vec<Piece>,
+    ) -> Result<(), Stall> {
+        while self.order.as_ref().is_some_and(|order| order.end <= head + max_count as u64)
+            && self.look_ahead(search.end(), self.is_full(), search)?
+        {}
+        let successors = self.order.iter().flat_map(|order| order.successors(head));
+        for offset in Vec::from_iter(successors.take(max_count)) {
+            let Some(&attempts) = self.records.available.get(offset) else { break };
+            let Found::Piece(piece) = self.examine(offset..offset + 1, attempts, search)? else {
+                break;
+            };
+            pieces.push(piece);
+        }
+        Ok(())
+    }
+
+    /// Decides about the first of some available records.
+    fn examine(
+        &mut self,
+        offsets: Range<u64>,
+        attempts: Attempts,
+        search: &mut Search<'_, '_>,
+    ) -> Result<Found, Stall> {
+        let need = Need { is_parsed: false, is_sequential: false };
+        let (has_records, end, batch) =
+            search.run(&offsets, need, &mut self.records.expired_count)?;
+        let offsets = offsets.start..end;
+        let settings = search.settings;
+        Ok(if !has_records {
+            self.records.skip(&offsets);
+            Found::Ended
+        } else if settings.archives_on_receive && attempts.count >= delivery_limit(settings) {
+            self.records.available.remove(&offsets);
+            self.records.archive(offsets, attempts, false, settings);
+            Found::Ended
+        } else if attempts.count == 0 && !search.is_due(offsets.start, need)? {
+            Found::NotDue
+        } else {
+            Found::Piece(Piece { offsets, attempts, batch })
+        })
+    }
+
+    /// Whether no record may be delivered for the first time.
+    fn is_full(&self) -> bool {
+        self.records.retrying.offset_count() >= self.max_retrying()
+            || self.records.archiving.range_count() >= MAX_ARCHIVING_RANGES
+    }
+
+    pub(super) fn max_retrying(&self) -> u64 {
+        if self.is_paged { MAX_RETRYING } else { MAX_UNPAGED_RETRYING }
     }
 
     fn next_available(&mut self, from: u64) -> Option<(Range<u64>, Attempts)> {
@@ -180,6 +271,11 @@ impl Queue {
                 let batch = search.cache.get(open.start, need, step)?;
                 let (has_records, end) = batch.run(&open);
                 let end = end.min(open.start + CHUNK);
+                // Compaction has removed a record that an earlier leader delivered. Its key is
+                // unknown, so any later record may be its successor, and waits for the lock to end.
+                if !has_records && records.acquired.within(open.start..end).next().is_some() {
+                    return Ok(false);
+                }
                 order.push(open.start, batch.keys(open.start..end));
                 if !has_records {
                     records.skip(&(open.start..end));

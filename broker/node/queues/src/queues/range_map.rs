@@ -1,21 +1,32 @@
 //! A map from offsets to values that stores consecutive offsets with equal values as one range.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 
-/// A gap buffer: a change costs its distance from the previous one. Fetches and acknowledgements
-/// change their offsets in ascending order, for which this is several times faster than a tree.
+/// Most ranges of a chunk. It bounds the bytes that one change moves.
+const CHUNK_LENGTH: usize = 128;
+
+type Entry<V> = (Range<u64>, V);
+
+/// A sorted list in chunks, so the cost of a change hardly depends on the number of ranges.
 #[derive(Debug)]
 pub(super) struct RangeMap<V> {
-    /// The ranges before the latest change, ascending.
-    before: Vec<(Range<u64>, V)>,
-    /// The other ranges, descending.
-    after: Vec<(Range<u64>, V)>,
+    /// Ascending. Only a sole chunk may be empty.
+    chunks: Vec<VecDeque<Entry<V>>>,
+    range_count: usize,
     offset_count: u64,
+}
+
+/// The place of an entry, or the end of the last chunk.
+#[derive(Clone, Copy)]
+struct Place {
+    chunk: usize,
+    index: usize,
 }
 
 impl<V> Default for RangeMap<V> {
     fn default() -> Self {
-        RangeMap { before: Vec::new(), after: Vec::new(), offset_count: 0 }
+        RangeMap { chunks: Vec::new(), range_count: 0, offset_count: 0 }
     }
 }
 
@@ -29,7 +40,7 @@ impl<V: Clone + PartialEq> RangeMap<V> {
     }
 
     pub(super) fn range_count(&self) -> usize {
-        self.before.len() + self.after.len()
+        self.range_count
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (Range<u64>, &V)> {
@@ -38,14 +49,10 @@ impl<V: Clone + PartialEq> RangeMap<V> {
 
     /// The parts of ranges that lie within `offsets`, ascending.
     pub(super) fn within(&self, offsets: Range<u64>) -> impl Iterator<Item = (Range<u64>, &V)> {
-        let is_later = |(range, _): &(Range<u64>, V)| range.end > offsets.start;
-        let (mut before, mut after) = (&self.before[..0], &self.after[..]);
-        if self.before.last().is_some_and(is_later) {
-            before = &self.before[self.before.partition_point(|it| !is_later(it))..];
-        } else if !after.last().is_some_and(is_later) {
-            after = &after[..after.partition_point(is_later)];
-        }
-        before.iter().chain(after.iter().rev()).map_while(move |(range, value)| {
+        let mut place = self.find(offsets.start);
+        std::iter::from_fn(move || {
+            let (range, value) = self.entry(place)?;
+            place = self.after(place);
             let part = offsets.start.max(range.start)..offsets.end.min(range.end);
             (!part.is_empty()).then_some((part, value))
         })
@@ -53,11 +60,12 @@ impl<V: Clone + PartialEq> RangeMap<V> {
 
     /// The first range at or after `from`.
     pub(super) fn next(&self, from: u64) -> Option<(Range<u64>, &V)> {
-        self.within(from..u64::MAX).next()
+        let (range, value) = self.entry(self.find(from))?;
+        Some((from.max(range.start)..range.end, value))
     }
 
     pub(super) fn get(&self, offset: u64) -> Option<&V> {
-        self.within(offset..offset.saturating_add(1)).next().map(|(_, value)| value)
+        self.next(offset).filter(|(range, _)| range.start == offset).map(|(_, value)| value)
     }
 
     /// Sets the value of these offsets.
@@ -65,46 +73,47 @@ impl<V: Clone + PartialEq> RangeMap<V> {
         if offsets.is_empty() {
             return;
         }
-        self.seek(offsets.start);
-        self.remove(&offsets);
+        let mut place = self.find(offsets.start);
+        if self.entry(place).is_some_and(|(range, _)| range.start < offsets.end) {
+            self.remove(&offsets);
+            place = self.find(offsets.start);
+        }
         self.offset_count += offsets.end - offsets.start;
-        let Range { mut start, mut end } = offsets;
-        if let Some((previous, _)) = self.before.pop_if(|it| it.0.end == start && it.1 == value) {
-            start = previous.start;
-        }
-        if let Some((next, _)) = self.after.pop_if(|it| it.0.start == end && it.1 == value) {
-            end = next.end;
-        }
-        self.before.push((start..end, value));
-    }
-
-    /// Moves the gap, so that `after` has the ranges that end after this offset.
-    fn seek(&mut self, offset: u64) {
-        while let Some(entry) = self.before.pop_if(|(range, _)| range.end > offset) {
-            self.after.push(entry);
-        }
-        while let Some(entry) = self.after.pop_if(|(range, _)| range.end <= offset) {
-            self.before.push(entry);
+        let equal = |place| self.entry(place).filter(|it| it.1 == value).map(|it| it.0.clone());
+        let previous = self.before(place);
+        let previous = previous.filter(|it| equal(*it).is_some_and(|it| it.end == offsets.start));
+        match (previous, equal(place).filter(|next| next.start == offsets.end)) {
+            (Some(previous), Some(next)) => {
+                self.range_mut(previous).end = next.end;
+                self.take(place);
+            }
+            (Some(previous), None) => self.range_mut(previous).end = offsets.end,
+            (None, Some(_)) => self.range_mut(place).start = offsets.start,
+            (None, None) => self.put(place, (offsets, value)),
         }
     }
 
     /// Removes and returns the first part of a range that lies within `offsets`.
     pub(super) fn pop(&mut self, offsets: Range<u64>) -> Option<(Range<u64>, V)> {
-        let (part, _) = self.within(offsets).next()?;
-        self.seek(part.start);
-        let (range, value) = self.after.pop()?;
-        if range.start < part.start {
-            self.before.push((range.start..part.start, value.clone()));
+        let place = self.find(offsets.start);
+        let (range, value) = self.entry(place)?;
+        let part = offsets.start.max(range.start)..offsets.end.min(range.end);
+        if part.is_empty() {
+            return None;
         }
-        if part.end < range.end {
-            self.after.push((part.end..range.end, value.clone()));
+        let head = range.start..part.start;
+        let tail = part.end..range.end;
+        let value = value.clone();
+        match (head.is_empty(), tail.is_empty()) {
+            (true, true) => self.take(place),
+            (true, false) => *self.range_mut(place) = tail,
+            (false, true) => *self.range_mut(place) = head,
+            (false, false) => {
+                *self.range_mut(place) = tail;
+                self.put(place, (head, value.clone()));
+            }
         }
         self.offset_count -= part.end - part.start;
-        let count = self.range_count();
-        if self.before.capacity() + self.after.capacity() > 256 + 8 * count {
-            self.before.shrink_to(count);
-            self.after.shrink_to(count);
-        }
         Some((part, value))
     }
 
@@ -112,12 +121,76 @@ impl<V: Clone + PartialEq> RangeMap<V> {
         while self.pop(offsets.clone()).is_some_and(|(part, _)| part.end < offsets.end) {}
     }
 
-    /// Removes and returns the ranges whose value matches.
-    pub(super) fn extract(&mut self, matches: impl Fn(&V) -> bool) -> Vec<(Range<u64>, V)> {
-        let found = self.iter().filter(|(_, value)| matches(value));
+    /// Removes and returns the parts within `offsets` whose value matches.
+    pub(super) fn extract(
+        &mut self,
+        offsets: Range<u64>,
+        matches: impl Fn(&V) -> bool,
+    ) -> Vec<Entry<V>> {
+        let found = self.within(offsets).filter(|(_, value)| matches(value));
         let found: Vec<_> = found.map(|(offsets, value)| (offsets, value.clone())).collect();
         found.iter().for_each(|(offsets, _)| self.remove(offsets));
         found
+    }
+
+    /// The place of the first range that ends after this offset.
+    fn find(&self, offset: u64) -> Place {
+        let is_earlier = |(range, _): &Entry<V>| range.end <= offset;
+        let all_but_last = &self.chunks[..self.chunks.len().saturating_sub(1)];
+        let chunk = all_but_last.partition_point(|it| it.back().is_some_and(is_earlier));
+        Place {
+            chunk,
+            index: self.chunks.get(chunk).map_or(0, |it| it.partition_point(is_earlier)),
+        }
+    }
+
+    fn entry(&self, place: Place) -> Option<&Entry<V>> {
+        self.chunks.get(place.chunk)?.get(place.index)
+    }
+
+    fn range_mut(&mut self, place: Place) -> &mut Range<u64> {
+        &mut self.chunks[place.chunk][place.index].0
+    }
+
+    fn after(&self, Place { chunk, index }: Place) -> Place {
+        match index + 1 < self.chunks[chunk].len() {
+            true => Place { chunk, index: index + 1 },
+            false => Place { chunk: chunk + 1, index: 0 },
+        }
+    }
+
+    fn before(&self, Place { chunk, index }: Place) -> Option<Place> {
+        if index > 0 {
+            return Some(Place { chunk, index: index - 1 });
+        }
+        let chunk = chunk.checked_sub(1)?;
+        Some(Place { chunk, index: self.chunks[chunk].len() - 1 })
+    }
+
+    fn put(&mut self, place: Place, entry: Entry<V>) {
+        if self.chunks.is_empty() {
+            self.chunks.push(VecDeque::new());
+        }
+        self.range_count += 1;
+        let chunk = &mut self.chunks[place.chunk];
+        chunk.insert(place.index, entry);
+        if chunk.len() == CHUNK_LENGTH {
+            let second_half = chunk.split_off(CHUNK_LENGTH / 2);
+            chunk.shrink_to_fit();
+            self.chunks.insert(place.chunk + 1, second_half);
+        }
+    }
+
+    fn take(&mut self, place: Place) {
+        let is_sole = self.chunks.len() == 1;
+        self.range_count -= 1;
+        let chunk = &mut self.chunks[place.chunk];
+        chunk.remove(place.index);
+        if chunk.is_empty() && !is_sole {
+            self.chunks.remove(place.chunk);
+        } else if chunk.capacity() > 16 + 4 * chunk.len() {
+            chunk.shrink_to(2 * chunk.len());
+        }
     }
 }
 
@@ -130,22 +203,31 @@ mod tests {
     #[test]
     fn random_changes_match_an_array_and_equal_neighbours_merge() {
         let mut random = Random::new(1);
-        let (mut map, mut model) = (RangeMap::default(), [None; 48]);
-        for _ in 0..5000 {
-            let start = random.below(40);
+        let mut map = RangeMap::default();
+        let mut model = [None; 2008];
+        let mut most_chunks = 0;
+        for round in 0..6000 {
+            let start = random.below(2000);
             let offsets = start..start + random.below(8);
-            let value = Some(random.below(3)).filter(|it| *it > 0);
+            // The last rounds only remove.
+            let value = Some(random.below(3)).filter(|it| *it > 0 && round < 4000);
             match value {
                 Some(value) => map.insert(offsets.clone(), value),
                 None => map.remove(&offsets),
             }
             model[offsets.start as usize..offsets.end as usize].fill(value);
-            let mut held = [None; 48];
+            let mut held = [None; 2008];
             map.iter().for_each(|(range, it)| range.for_each(|at| held[at as usize] = Some(*it)));
             assert_eq!(held, model);
+            let probe = random.below(2008);
+            assert_eq!(map.get(probe), model[probe as usize].as_ref());
             assert_eq!(map.offset_count(), model.iter().flatten().count() as u64);
             let runs = model.chunk_by(|a, b| a == b).filter(|run| run[0].is_some());
             assert_eq!(map.range_count(), runs.count());
+            most_chunks = most_chunks.max(map.chunks.len());
         }
+        assert!(most_chunks > 2, "{most_chunks}");
+        map.remove(&(0..u64::MAX));
+        assert_eq!([map.chunks.len(), map.range_count()], [1, 0]);
     }
 }

@@ -47,13 +47,20 @@ impl Records {
         let waiting =
             self.available.get(offset).or(self.retrying.get(offset).map(|it| &it.attempts));
         let Some(attempts) = locked.or(waiting.copied()) else {
-            let is_extension = matches!(outcome, Outcome::Extend { .. });
-            return if is_extension { Err(ReceiptError::Finished) } else { Ok(()) };
+            return match outcome {
+                Outcome::Extend { .. } => Err(ReceiptError::Finished),
+                Outcome::Delete if self.archiving.get(offset).is_some() => {
+                    Err(ReceiptError::Finished)
+                }
+                _ => Ok(()),
+            };
         };
-        if attempts.count != delivery_count && !is_planted(PlantedBug::StaleReceiptAccepted) {
+        let takes_any_receipt = *outcome == Outcome::Delete && !settings.ordered_by_key;
+        let is_current = attempts.count == delivery_count || takes_any_receipt;
+        if !is_current && !is_planted(PlantedBug::StaleReceiptAccepted) {
             return Err(ReceiptError::Superseded);
         }
-        let is_release = matches!(outcome, Outcome::Release { .. });
+        let is_release = matches!(outcome, Outcome::Release { .. } | Outcome::Unused);
         if locked.is_none() && settings.ordered_by_key && !is_release {
             return Err(ReceiptError::Expired);
         }
@@ -67,7 +74,8 @@ impl Records {
             self.note_error(offset, error);
         }
         match *outcome {
-            Outcome::Accept => self.finish(offsets),
+            Outcome::Accept | Outcome::Delete => self.finish(offsets),
+            Outcome::Unused => self.undo_delivery(offsets, attempts),
             Outcome::Release { delay_ms, .. } => {
                 self.release(offsets, attempts, delay_ms, settings, now_ms);
             }

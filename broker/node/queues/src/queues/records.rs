@@ -15,8 +15,10 @@ use synod_cluster::kafka_config::ShareSettings;
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_wire::jobs::UNLIMITED_DELIVERIES;
 
-use super::range_map::RangeMap;
+use super::pages::Pages;
 use super::receipts::ReceiptKey;
+use super::state_map::{Changes, StateMap};
+use super::timers::Timers;
 
 /// Least time between two searches for expired locks and due retries.
 const TIMER_INTERVAL_MS: u64 = 10;
@@ -93,10 +95,13 @@ pub(super) struct Failure {
 pub(super) struct Records {
     /// The first offset that has no state yet.
     pub(super) end: u64,
-    pub(super) available: RangeMap<Attempts>,
-    pub(super) acquired: RangeMap<Lock>,
-    pub(super) retrying: RangeMap<Retry>,
-    pub(super) archiving: RangeMap<Failure>,
+    pub(super) available: StateMap<Attempts>,
+    pub(super) acquired: StateMap<Lock>,
+    pub(super) retrying: StateMap<Retry>,
+    pub(super) archiving: StateMap<Failure>,
+    pub(super) pages: Pages,
+    /// Covers all locks and retries once [`Records::build_timers`] has run.
+    pub(super) timers: Timers,
     /// Records that were rejected or reached the delivery limit.
     pub(super) dead_count: u64,
     /// Unfinished records that were deleted from the log, or were too old to deliver.
@@ -151,6 +156,15 @@ impl Records {
             + self.archiving.range_count()
     }
 
+    pub(super) fn changes(&mut self) -> [&mut Changes; 4] {
+        [
+            &mut self.available.changes,
+            &mut self.acquired.changes,
+            &mut self.retrying.changes,
+            &mut self.archiving.changes,
+        ]
+    }
+
     /// Makes the offsets up to `end` available.
     pub(super) fn extend(&mut self, end: u64) {
         self.available.insert(self.end..end, Attempts::default());
@@ -187,7 +201,10 @@ impl Records {
         self.archiving.remove(&(end..self.end));
         self.errors.split_off(&end);
         // The receipts of the lost records must not apply to the new ones.
-        (self.end, self.receipt_key, self.is_dirty) = (end, None, true);
+        self.receipt_key = None;
+        self.end = end;
+        self.set_pages(Pages::default());
+        self.is_dirty = true;
     }
 
     /// Ends records that were taken out of their map.
@@ -197,10 +214,27 @@ impl Records {
     }
 
     pub(super) fn lock(&mut self, offsets: Range<u64>, lock: Lock) {
-        self.timer_ms = self.timer_ms.min(lock.expiry_ms);
+        let expiry_ms = lock.expiry_ms;
         self.available.remove(&offsets);
-        self.acquired.insert(offsets, lock);
+        self.acquired.insert(offsets.clone(), lock);
+        self.add_timer(offsets, expiry_ms);
         self.is_dirty = true;
+    }
+
+    fn add_timer(&mut self, offsets: Range<u64>, due_ms: u64) {
+        self.timer_ms = self.timer_ms.min(due_ms);
+        self.timers.add(offsets, due_ms);
+        if self.timers.count()
+            > 16 + 2 * (self.acquired.range_count() + self.retrying.range_count())
+        {
+            self.build_timers();
+        }
+    }
+
+    pub(super) fn build_timers(&mut self) {
+        let expiries = self.acquired.iter().map(|(offsets, lock)| (offsets, lock.expiry_ms));
+        let retries = self.retrying.iter().map(|(offsets, retry)| (offsets, retry.due_ms));
+        self.timers = Timers::new(expiries.chain(retries));
     }
 
     /// Keeps the start of a job's error, in case that the job becomes a dead letter.
@@ -219,23 +253,35 @@ impl Records {
         if now_ms < self.timer_ms {
             return;
         }
-        for (offsets, lock) in self.acquired.extract(|lock| lock.expiry_ms <= now_ms) {
-            match lock.holder {
-                Holder::Member(..) if lock.is_inherited => {
-                    self.undo_delivery(offsets, lock.attempts)
-                }
-                Holder::Member(..) => self.release(offsets, lock.attempts, None, settings, now_ms),
-                Holder::Receive { .. } => {
-                    self.release(offsets, lock.attempts, Some(0), settings, now_ms);
-                }
+        while let Some(due) = self.timers.pop_due(now_ms) {
+            for (offsets, lock) in self.acquired.extract(due.clone(), |it| it.expiry_ms <= now_ms) {
+                self.expire_lock(offsets, &lock, settings, now_ms);
+            }
+            for (offsets, retry) in self.retrying.extract(due, |it| it.due_ms <= now_ms) {
+                self.make_available(offsets, retry.attempts);
             }
         }
-        for (offsets, retry) in self.retrying.extract(|retry| retry.due_ms <= now_ms) {
-            self.make_available(offsets, retry.attempts);
+        self.timer_ms = self.timers.next_ms().max(now_ms + TIMER_INTERVAL_MS);
+    }
+
+    fn expire_lock(
+        &mut self,
+        offsets: Range<u64>,
+        lock: &Lock,
+        settings: &ShareSettings,
+        now_ms: u64,
+    ) {
+        match lock.holder {
+            Holder::Member(..) if lock.is_inherited => self.undo_delivery(offsets, lock.attempts),
+            Holder::Member(..) => self.release(offsets, lock.attempts, None, settings, now_ms),
+            Holder::Receive { .. } if settings.archives_on_receive => {
+                self.make_available(offsets, lock.attempts);
+                self.is_dirty = true;
+            }
+            Holder::Receive { .. } => {
+                self.release(offsets, lock.attempts, Some(0), settings, now_ms);
+            }
         }
-        let expiries = self.acquired.iter().map(|(_, lock)| lock.expiry_ms);
-        let next = expiries.chain(self.retrying.iter().map(|(_, retry)| retry.due_ms)).min();
-        self.timer_ms = next.unwrap_or(u64::MAX).max(now_ms + TIMER_INTERVAL_MS);
     }
 
     /// Ends a failed delivery. Without a delay, the group's backoff applies.
@@ -258,8 +304,8 @@ impl Records {
             _ if is_planted(PlantedBug::BackoffIgnored) => self.make_available(offsets, attempts),
             delay_ms => {
                 let due_ms = now_ms.saturating_add(delay_ms);
-                self.timer_ms = self.timer_ms.min(due_ms);
-                self.retrying.insert(offsets, Retry { due_ms, attempts });
+                self.retrying.insert(offsets.clone(), Retry { due_ms, attempts });
+                self.add_timer(offsets, due_ms);
             }
         }
     }
@@ -290,6 +336,22 @@ impl Records {
             self.archived.push(offsets.clone());
         }
         self.finish(offsets);
+    }
+
+    /// Makes the unwritten dead letters available again if the group no longer has a delivery
+    /// limit, unless a worker has rejected them. Returns their offsets.
+    pub(super) fn revive(&mut self, settings: &ShareSettings) -> Vec<Range<u64>> {
+        let is_unlimited = settings.delivery_count_limit >= UNLIMITED_DELIVERIES;
+        let all = 0..if is_unlimited { self.end } else { 0 };
+        let mut revived = Vec::new();
+        for (offsets, failure) in self.archiving.extract(all, |failure| !failure.is_rejected) {
+            self.dead_count = self.dead_count.saturating_sub(offsets.end - offsets.start);
+            let attempts = Attempts { count: failure.delivery_count, ..Attempts::default() };
+            self.available.insert(offsets.clone(), attempts);
+            self.is_dirty = true;
+            revived.push(offsets);
+        }
+        revived
     }
 }
 

@@ -4,15 +4,18 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use synod_cluster::kafka_config::{ConfigView, ShareSettings, StaticConfigs, TopicConfig};
-use synod_cluster::metadata::{BrokerId, JOB_LEVEL, TopicId};
+use synod_cluster::metadata::{BrokerId, JOB_LEVEL, PAGE_LEVEL, TopicId};
 use synod_cluster::state_log::Unserved;
 use synod_groups::groups::partition_state::StateError;
 use synod_log::key::PartitionKey;
 use synod_replica::attached::{Attached, AttachedKind, Context, Next};
 use synod_replica::calls::{Append, AppendAccepted, Caller, Port};
 use synod_replica::memory::{Budget, Charge};
+use synod_wire::jobs::UNLIMITED_DELIVERIES;
 
 use super::context::{Command, Event, Settings, Step, Target};
+use super::encoding::Format;
+use super::pages::PAGE_SIZE;
 use super::share_partition::{BASE_SIZE, SharePartition};
 use super::{Action, QueueError, QueueRequest};
 
@@ -21,10 +24,16 @@ use super::{Action, QueueError, QueueRequest};
 const TURN_EFFORT: usize = 4 << 20;
 const STEP_EFFORT: usize = 2048;
 
-/// The share partitions of one broker.
-pub fn kind(broker: BrokerId, statics: Arc<StaticConfigs>, budget: Arc<Budget>) -> AttachedKind {
-    AttachedKind::on_request(move |port, context| {
-        Queues::new(broker, statics.clone(), &budget, port, context)
+/// The share partitions of one broker. Only tests choose another `page_size` than [`PAGE_SIZE`].
+pub fn kind(
+    broker: BrokerId,
+    statics: Arc<StaticConfigs>,
+    budget: Arc<Budget>,
+    page_size: usize,
+) -> AttachedKind {
+    AttachedKind::on_request(move |port, context| Queues {
+        page_size,
+        ..Queues::new(broker, statics.clone(), &budget, port, context)
     })
 }
 
@@ -47,6 +56,7 @@ pub(super) struct Queues {
     /// The high watermark and the last stable offset at the last step.
     ends: (u64, u64),
     effort: usize,
+    page_size: usize,
 }
 
 #[derive(Debug)]
@@ -146,6 +156,7 @@ impl Queues {
             floors: BTreeMap::new(),
             ends: (context.view.high_watermark(), context.view.last_stable_offset()),
             effort: 0,
+            page_size: PAGE_SIZE,
         }
     }
 
@@ -161,7 +172,7 @@ impl Queues {
         if loaded.image_end.replace(context.image.end()) != Some(context.image.end()) {
             let view =
                 ConfigView { image: context.image, statics: &self.statics, broker: self.broker };
-            loaded.partition.settings = settings(group, self.key, &view);
+            loaded.partition.settings = settings(group, self.key, &view, self.page_size);
         }
         let is_step = matches!(input, Input::Step);
         let mut step = Step {
@@ -224,8 +235,13 @@ impl Queues {
             (Command::Write(write), Some(key)) => {
                 caller.call(key, write, |it| respond(Event::Written(it.unwrap_or(Err(FAILED)))));
             }
+            (Command::WritePages(write), Some(key)) => {
+                caller.call(key, write, |it| respond(Event::Written(it.unwrap_or(Err(FAILED)))));
+            }
             (Command::Read(_), None) => caller.spawn(|| respond(Event::Read(Err(FAILED)))),
-            (Command::Write(_), None) => caller.spawn(|| respond(Event::Written(Err(FAILED)))),
+            (Command::Write(_) | Command::WritePages(_), None) => {
+                caller.spawn(|| respond(Event::Written(Err(FAILED))))
+            }
             (Command::Append { key, batch, epoch }, _) => {
                 let reply = caller.reply(move |result| respond(Event::Appended { epoch, result }));
                 match caller.calls().image().has_level(JOB_LEVEL) {
@@ -238,8 +254,8 @@ impl Queues {
     }
 }
 
-fn settings(group: &str, key: PartitionKey, view: &ConfigView<'_>) -> Settings {
-    let share = ShareSettings::new(group, view);
+fn settings(group: &str, key: PartitionKey, view: &ConfigView<'_>, page_size: usize) -> Settings {
+    let mut share = ShareSettings::new(group, view);
     let topic = view.image.topic_by_id(TopicId::of(key)).map(|it| it.name.clone());
     let target = share.dead_letters.as_ref().and_then(|it| it.target(view.image));
     // In their own topic, dead letters would be delivered and copied without end.
@@ -249,12 +265,20 @@ fn settings(group: &str, key: PartitionKey, view: &ConfigView<'_>) -> Settings {
         let (max_batch_size, is_compacted) = (config.max_batch_size as usize, config.compact);
         Some(Target { key: topic.id.partition(index), max_batch_size, is_compacted })
     });
-    Settings {
-        share,
-        topic: topic.unwrap_or_default(),
-        target,
-        stores_locks: view.image.has_level(JOB_LEVEL),
+    // As in SQS, messages stay in their queue while its dead-letter queue does not exist.
+    if share.archives_on_receive && share.dead_letters.is_some() && target.is_none() {
+        share.delivery_count_limit = UNLIMITED_DELIVERIES;
     }
+    let format = if view.image.has_level(PAGE_LEVEL) {
+        Format::Pages
+    } else if view.image.has_level(JOB_LEVEL) {
+        Format::Locks
+    } else {
+        Format::Counts
+    };
+    let is_deleted =
+        view.image.deleted_queue(group).is_some() && view.image.find_queue(group).is_none();
+    Settings { share, topic: topic.unwrap_or_default(), target, is_deleted, format, page_size }
 }
 
 /// Share partitions grow freely in the first half of the budget. After that each is limited to a

@@ -18,10 +18,12 @@ use synod_wire::batch::Batches;
 use super::cache::{Cache, REMOTE_POLL_MS};
 use super::context::{Command, Event, Settings, Step};
 use super::dead_letters::{Archiver, describe};
+use super::encoding::Format;
 use super::fetch::Waiter;
 use super::queue::{Queue, Search};
 use super::records::Records;
 use super::store::{RESPONSE_TIMEOUT_MS, Store};
+use super::turns::Turns;
 use super::waiting::Waiting;
 use super::{Action, Change, Description, QueueError, Updated};
 
@@ -104,6 +106,8 @@ impl SharePartition {
                 && !records.is_dirty
                 && records.acquired.is_empty()
                 && records.archiving.is_empty()
+                // Loading it for each new record would cost as much as all its retries.
+                && (records.pages.is_empty() || records.retrying.is_empty())
         };
         let is_busy = self.has_waiters() || self.store.is_calling || self.is_finding_start;
         // Without a state it still remembers `latest` for the fetch that follows a short one.
@@ -120,6 +124,13 @@ impl SharePartition {
             self.latest = step.high_watermark;
         }
         match (action, &mut self.queue) {
+            // The gateway looks the queue up again when its watch succeeds.
+            (Action::Watch { reply }, _) if self.settings.is_deleted => reply.send(Ok(true)),
+            (Action::Acquire { fetch, .. }, _)
+                if self.settings.is_deleted && fetch.is_of_receiver() =>
+            {
+                fetch.fail(self.key, QueueError::Reset);
+            }
             (Action::Acquire { fetch, is_new }, _) => {
                 if is_new {
                     self.session_call = self.store.next_call();
@@ -179,9 +190,13 @@ impl SharePartition {
     pub(super) fn handle_event(&mut self, event: Event, step: &mut Step<'_>) {
         let now_ms = step.now.mono_ms;
         let is_resumed = matches!(event, Event::Read(_)) && std::mem::take(&mut self.is_resuming);
+        let may_be_deleted = is_resumed || self.settings.is_deleted;
         match event {
             // The group was deleted meanwhile, and only a fetch may start it again.
-            Event::Read(Ok(StateRead { state: None, .. })) if is_resumed && !self.has_waiters() => {
+            Event::Read(Ok(StateRead { state: None, .. }))
+                if may_be_deleted && !self.has_waiters() =>
+            {
+                self.unload(QueueError::Reset);
                 self.store.handle_success(now_ms);
             }
             Event::Read(Ok(read)) => {
@@ -193,7 +208,8 @@ impl SharePartition {
             }
             Event::Written(Ok(())) => {
                 let archived = self.store.handle_success(now_ms);
-                let Some(Queue { records, .. }) = &self.queue else { return };
+                let Some(Queue { records, .. }) = &mut self.queue else { return };
+                records.pages.handle_written();
                 archived.into_iter().for_each(|it| self.archiver.handle_durable(it, records));
             }
             Event::Read(Err(StateError::StaleEpoch))
@@ -270,11 +286,13 @@ impl SharePartition {
             records.truncate(end);
         }
         records.dead_count = state.counts.dead;
+        records.build_timers();
         // The state must name a round before this leader's records can be lost.
-        records.is_dirty |= round == u32::MAX && self.settings.stores_locks;
+        records.is_dirty |= round == u32::MAX && self.settings.format >= Format::Locks;
         self.archiver.handle_durable(0..u64::MAX, &records);
         let inherited_end = if state.data.is_empty() { 0 } else { step.high_watermark };
-        self.queue = Some(Queue { records, inherited_end, ..Queue::default() });
+        let turns = Turns::new(records.end);
+        self.queue = Some(Queue { records, turns, inherited_end, ..Queue::default() });
     }
 
     fn find_start(&mut self, step: &mut Step<'_>) {
@@ -328,9 +346,17 @@ impl SharePartition {
             self.cache.trim(false);
         }
         step.wake_at(self.maintenance_ms);
+        if self.settings.is_deleted {
+            self.waiting.wake_watches();
+        }
         self.find_start(step);
         self.step_deferred(step);
         if let Some(queue) = &mut self.queue {
+            queue.is_paged = self.settings.format == Format::Pages;
+            if self.archiver.revive(&mut queue.records, &self.settings) {
+                // It is built again, with these records.
+                queue.order = None;
+            }
             queue.update(&self.settings.share, step);
             // Only a write shows that a group with unwritable dead letters was deleted.
             queue.records.is_dirty |= is_maintenance && !queue.records.archiving.is_empty();
@@ -351,8 +377,7 @@ impl SharePartition {
             let counts = counts(records, &self.archiver);
             (records, counts)
         });
-        self.store.stores_locks = self.settings.stores_locks;
-        self.store.step(state, may_read, step);
+        self.store.step(state, may_read, &self.settings, step);
     }
 }
 
@@ -368,7 +393,12 @@ fn counts(records: &Records, archiver: &Archiver) -> StateCounts {
 }
 
 /// The first offset with a timestamp at or after `time`, or else `end`. It may block.
-fn offset_at(remote: Option<RemoteSlice>, log: &LogView, time: i64, end: u64) -> Option<u64> {
+pub(super) fn offset_at(
+    remote: Option<RemoteSlice>,
+    log: &LogView,
+    time: i64,
+    end: u64,
+) -> Option<u64> {
     let found = match remote {
         Some(mut it) => it.slice.batches.pop(),
         None => log.batch_for_timestamp(time, end).ok()?,

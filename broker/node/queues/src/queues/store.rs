@@ -1,8 +1,8 @@
 //! The calls that read and write the state of a share partition at its group coordinator.
 //!
-//! One call is in flight at a time, and each write holds the whole state. So one write covers all
-//! locks and acknowledgements since the previous one, and a failed write is simply followed by the
-//! next.
+//! One call is in flight at a time, and each write holds all that no earlier write has confirmed.
+//! So one write covers all locks and acknowledgements since the previous one, and a failed write is
+//! simply followed by the next.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -10,10 +10,11 @@ use std::sync::Arc;
 
 use synod_cluster::reply::Reply;
 use synod_groups::groups::partition_state::{
-    PartitionState, ReadState, StateCounts, StateKey, StateRead, WriteState,
+    PartitionState, ReadState, StateCounts, StateKey, StateRead, WritePages, WriteState,
 };
 
-use super::context::{Command, Step};
+use super::context::{Command, Settings, Step};
+use super::encoding::Format;
 use super::records::Records;
 use super::{AcquiredRange, QueueError};
 
@@ -45,11 +46,12 @@ struct Pending {
 pub(super) struct Store {
     pub(super) key: StateKey,
     round: u32,
-    /// Whether to write the form that has locks.
-    pub(super) stores_locks: bool,
     /// The state epoch, which a reset or a deletion changes.
     pub(super) epoch: u64,
     sequence: u64,
+    /// The sequence number of the state that was read, and that of the first write since then.
+    read_sequence: u64,
+    first_sequence: Option<u64>,
     /// Calls are numbered from 1. These are the last one sent, the last one that succeeded, and the
     /// last one that a fetch waits for.
     sent: u64,
@@ -72,9 +74,10 @@ impl Store {
         Store {
             key,
             round,
-            stores_locks: false,
             epoch: 0,
             sequence: 0,
+            read_sequence: 0,
+            first_sequence: None,
             sent: 0,
             succeeded: 0,
             wanted: 0,
@@ -121,6 +124,7 @@ impl Store {
         &mut self,
         mut state: Option<(&mut Records, StateCounts)>,
         may_read: bool,
+        settings: &Settings,
         step: &mut Step<'_>,
     ) {
         let now_ms = step.now.mono_ms;
@@ -139,8 +143,14 @@ impl Store {
             return step.wake_at(retry_ms);
         }
         let must_read = state.is_none() || self.wanted > self.succeeded || self.is_failing();
-        let command = match state.and_then(|(records, counts)| self.write(records, counts, step)) {
-            Some(write) => Command::Write(write),
+        let write = state.and_then(|(records, counts)| {
+            // A write checks the epoch as well, and a read would return all pages.
+            records.is_dirty |= may_read && must_read && !records.pages.is_empty();
+            self.is_write_due(records, counts, step)
+                .then(|| self.write(records, counts, settings, step))
+        });
+        let command = match write {
+            Some(write) => write,
             None if may_read && must_read => {
                 Command::Read(ReadState { key: self.key.clone(), round: self.round })
             }
@@ -150,34 +160,57 @@ impl Store {
         step.commands.push(command);
     }
 
+    fn is_write_due(
+        &mut self,
+        records: &Records,
+        counts: StateCounts,
+        step: &mut Step<'_>,
+    ) -> bool {
+        if records.is_dirty {
+            return true;
+        }
+        if self.shown == (records.start(), counts) {
+            self.lazy_write_ms = None;
+            return false;
+        }
+        let due_ms = *self.lazy_write_ms.get_or_insert(step.now.mono_ms + LAZY_WRITE_MS);
+        if step.now.mono_ms < due_ms {
+            step.wake_at(due_ms);
+        }
+        step.now.mono_ms >= due_ms
+    }
+
     fn write(
         &mut self,
         records: &mut Records,
         counts: StateCounts,
-        step: &mut Step<'_>,
-    ) -> Option<WriteState> {
-        let (start_offset, now_ms) = (records.start(), step.now.mono_ms);
-        if !records.is_dirty {
-            if self.shown == (start_offset, counts) {
-                self.lazy_write_ms = None;
-                return None;
-            }
-            let due_ms = *self.lazy_write_ms.get_or_insert(now_ms + LAZY_WRITE_MS);
-            if now_ms < due_ms {
-                step.wake_at(due_ms);
-                return None;
-            }
-        }
-        (self.shown, self.lazy_write_ms) = ((start_offset, counts), None);
+        settings: &Settings,
+        step: &Step<'_>,
+    ) -> Command {
+        let start_offset = records.start();
+        self.shown = (start_offset, counts);
+        self.lazy_write_ms = None;
         records.is_dirty = false;
         self.archived.append(&mut records.archived);
         // The clock puts it above the writes of an earlier service of this round, which may still
         // be in flight.
-        self.sequence = (self.sequence + 1).max(now_ms << 10);
-        let data = records.encode(step.now, self.stores_locks.then_some(self.round));
+        self.sequence = (self.sequence + 1).max(step.now.mono_ms << 10);
+        let first_sequence = *self.first_sequence.get_or_insert(self.sequence);
+        let rewrite =
+            (settings.format == Format::Pages).then(|| records.repage(settings.page_size));
+        let data = records.encode(settings.format, self.round, step.now);
         let state = PartitionState { start_offset, data, counts };
-        let Store { round, epoch, sequence, .. } = *self;
-        Some(WriteState { key: self.key.clone(), round, epoch, sequence, state })
+        let Store { round, epoch, sequence, read_sequence, .. } = *self;
+        let write = WriteState { key: self.key.clone(), round, epoch, sequence, state };
+        let Some(rewrite) = rewrite else { return Command::Write(write) };
+        let encode = |page: Range<u64>| (page.start, records.encode_page(page, step.now));
+        Command::WritePages(WritePages {
+            write,
+            read_sequence,
+            first_sequence,
+            replaced: rewrite.replaced,
+            pages: rewrite.pages.into_iter().map(encode).collect(),
+        })
     }
 
     /// Returns the dead letters that have become durable.
@@ -198,6 +231,8 @@ impl Store {
     /// Continues from a stored state.
     pub(super) fn adopt(&mut self, read: &StateRead) {
         (self.epoch, self.sequence) = (read.epoch, self.sequence.max(read.sequence));
+        self.read_sequence = read.sequence;
+        self.first_sequence = None;
         self.shown = read.state.as_ref().map(|it| (it.start_offset, it.counts)).unwrap_or_default();
     }
 

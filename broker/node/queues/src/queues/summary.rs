@@ -36,11 +36,39 @@ impl Summary {
         hidden.map(|(offsets, _)| offsets.end - offsets.start).sum()
     }
 
+    /// The records that a worker holds.
+    pub fn locked_count(&self) -> u64 {
+        let locks = self.records.acquired.iter().filter(|(_, lock)| lock.expiry_ms > self.now_ms);
+        locks.map(|(offsets, _)| offsets.end - offsets.start).sum()
+    }
+
+    /// The offsets that need neither a delivery nor a dead letter, ascending.
+    pub fn finished(&self) -> Vec<Range<u64>> {
+        let mut open = self.unfinished();
+        open.extend(self.records.archiving.iter().map(|(offsets, _)| offsets));
+        open.sort_by_key(|offsets| offsets.start);
+        let starts = [0].into_iter().chain(open.iter().map(|it| it.end));
+        let ends = open.iter().map(|it| it.start).chain([self.end()]);
+        starts.zip(ends).map(|(start, end)| start..end).filter(|it| !it.is_empty()).collect()
+    }
+
+    /// The end of the partition.
+    pub fn end(&self) -> u64 {
+        self.records.end
+    }
+
     /// The records that wait for a worker.
     pub fn waiting_count(&self) -> u64 {
         self.records.unfinished_count()
             - self.records.archiving.offset_count()
             - self.hidden_count()
+    }
+
+    /// The records from this offset on that were never delivered.
+    pub fn undelivered_count(&self, from: u64) -> u64 {
+        let undelivered =
+            self.records.available.within(from..u64::MAX).filter(|it| it.1.count == 0);
+        undelivered.map(|(offsets, _)| offsets.end - offsets.start).sum()
     }
 
     /// The offsets that may still be delivered, ascending.

@@ -39,6 +39,9 @@ impl Queue {
                 let end = offsets.end.min(step.high_watermark);
                 updated.finished_count = records.discard(&(offsets.start.min(end)..end));
             }
+            Change::Expire(end) => {
+                records.expired_count += records.skip(&(0..end.min(step.high_watermark)));
+            }
             Change::NoteError { offset, error } => {
                 records.acquired.get(offset).ok_or(QueueError::InvalidRecordState)?;
                 records.note_error(offset, &error);

@@ -40,6 +40,10 @@ impl Waiting {
         self.watches.push((now_ms + WATCH_MS, reply));
     }
 
+    pub(super) fn wake_watches(&mut self) {
+        self.watches.drain(..).for_each(|(_, reply)| reply.send(Ok(true)));
+    }
+
     pub(super) fn fail(&mut self, error: QueueError) {
         self.fetches.drain(..).for_each(|mut waiter| waiter.fail(error));
         self.watches.drain(..).for_each(|(_, reply)| reply.send(Err(error)));

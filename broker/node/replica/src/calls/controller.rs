@@ -5,10 +5,7 @@ use std::ops::Range;
 use synod_cluster::config::Config;
 use synod_cluster::controller::request::{CreateTopics, NewTopic};
 use synod_cluster::controller::{Answer, Ask, ControllerRequest};
-use synod_cluster::limits::INTERNAL_SEGMENT_SIZE;
-use synod_cluster::metadata::internal_topics::{
-    KV_TOPIC, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, coordinator_key, replication_factors,
-};
+use synod_cluster::metadata::internal_topics::{InternalTopic, OFFSETS_TOPIC, coordinator_key};
 use synod_cluster::metadata::mirror::PRODUCER_ID_RANGE;
 use synod_cluster::metadata::{AdminError, MetadataImage, TopicId};
 use synod_cluster::reply::Reply;
@@ -77,24 +74,33 @@ impl Calls {
         let image = self.image();
         let key = coordinator_key(&image, OFFSETS_TOPIC, group);
         if key.is_none() {
-            self.create_offsets_topic(&image);
+            self.create_offsets_topic();
         }
         key
     }
 
-    fn create_offsets_topic(&self, image: &MetadataImage) {
+    /// The request that creates an internal topic, with an id that no other topic has.
+    pub fn internal_topic_request(&self, name: &str, validate_only: bool) -> Ask {
         let mut requests = lock(&self.0.controller);
-        requests.creation_count += 1;
-        // The incarnation's id is random, and the factor is odd.
-        let step = requests.creation_count.wrapping_mul(u128::MAX / 3);
-        let id = u128::from_be_bytes(self.0.parts.incarnation.0).wrapping_add(step);
-        let Some(id) = TopicId::new(id.to_be_bytes()) else { return };
-        if std::mem::replace(&mut requests.is_creating, true) {
+        let id = loop {
+            requests.creation_count += 1;
+            // The incarnation's id is random, and the factor is odd.
+            let step = requests.creation_count.wrapping_mul(u128::MAX / 3);
+            let id = u128::from_be_bytes(self.0.parts.incarnation.0).wrapping_add(step);
+            if let Some(id) = TopicId::new(id.to_be_bytes()) {
+                break id;
+            }
+        };
+        drop(requests);
+        let topics = vec![internal_topic(&self.0.parts.config, &self.image(), name, id)];
+        Ask::CreateTopics(CreateTopics { topics, validate_only })
+    }
+
+    fn create_offsets_topic(&self) {
+        let ask = self.internal_topic_request(OFFSETS_TOPIC, false);
+        if std::mem::replace(&mut lock(&self.0.controller).is_creating, true) {
             return;
         }
-        drop(requests);
-        let topics = vec![internal_topic(&self.0.parts.config, image, OFFSETS_TOPIC, id)];
-        let ask = Ask::CreateTopics(CreateTopics { topics, validate_only: false });
         self.ask_controller(ask, |calls, answer| {
             lock(&calls.0.controller).is_creating = false;
             if let Ok(Answer::TopicsCreated(outcomes)) = answer
@@ -118,36 +124,17 @@ impl Calls {
 }
 
 /// The partitions and settings with which an internal topic is created.
+///
+/// # Panics
+/// If no internal topic has that name.
 pub fn internal_topic(config: &Config, image: &MetadataImage, name: &str, id: TopicId) -> NewTopic {
-    let (groups, transactions) = (&config.groups, &config.transactions);
-    let (partitions, replicas, compression) = match name {
-        TRANSACTIONS_TOPIC => {
-            (transactions.state_partitions, transactions.state_replication_factor, "uncompressed")
-        }
-        KV_TOPIC => (1, groups.offsets_replication_factor, "uncompressed"),
-        _ => {
-            assert_eq!(name, OFFSETS_TOPIC, "there are three");
-            (groups.offsets_partitions, groups.offsets_replication_factor, "producer")
-        }
-    };
-    let is_grown = image.brokers().len() >= 3;
-    let grown = replication_factors(config).into_iter().find(|it| it.0 == name);
-    let replicas = grown.filter(|_| is_grown).map_or(replicas, |(_, factor)| factor);
-    let setting = |name: &str, value: &str| (name.to_owned(), Some(value.to_owned()));
-    let mut topic = NewTopic {
-        partition_count: Some(i32::try_from(partitions).unwrap_or(i32::MAX)),
-        replication_factor: i16::try_from(replicas).ok(),
-        configs: vec![
-            setting("cleanup.policy", "compact"),
-            setting("compression.type", compression),
-            setting("segment.bytes", &INTERNAL_SEGMENT_SIZE.to_string()),
-        ],
+    let Some(topic) = InternalTopic::named(name) else { unreachable!("{name} is not internal") };
+    let partition_count = (topic.partition_count)(config);
+    let replication_factor = topic.replication_factor(config, image.brokers().len());
+    NewTopic {
+        partition_count: Some(i32::try_from(partition_count).unwrap_or(i32::MAX)),
+        replication_factor: i16::try_from(replication_factor).ok(),
+        configs: topic.configs().into_iter().map(|(name, value)| (name, Some(value))).collect(),
         ..NewTopic::with_defaults(id, name)
-    };
-    if name == KV_TOPIC {
-        // Each version leaves a tombstone, and only a replay that is in progress still needs it.
-        topic.configs.push(setting("delete.retention.ms", "3600000"));
-        topic.configs.push(setting("min.compaction.lag.ms", "0"));
     }
-    topic
 }

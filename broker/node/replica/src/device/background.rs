@@ -4,11 +4,8 @@
 //! share of the time that the clients' bytes need. A pause after the step leaves them that share.
 //! A step takes longer on a busy device, so the work yields more as acknowledgements slow down.
 
-use super::state::PERIOD;
+use super::state::{FULL_SHARE, PERIOD};
 use super::window::TARGET_MS;
-
-/// Background work gets a fifth of the time however much clients write.
-const MAX_CLIENT_SHARE: f64 = 0.8;
 
 /// A step counts for at most this long, and no acknowledgement waits longer for the next one. Under
 /// load, every acknowledgement takes the target time.
@@ -53,7 +50,8 @@ impl Background {
         // Small batches are written twice. Clients get twice that time: their rate shows only what
         // they have achieved, and could not rise again on a device without idle time.
         let demand = 4.0 * self.client_rate(now_ms) as f64;
-        let client_share = (demand / speed).min(MAX_CLIENT_SHARE);
+        // Background work gets the rest of a full device, however much clients write.
+        let client_share = (demand / speed).min(FULL_SHARE);
         (took_ms * client_share / (1.0 - client_share)).round() as u64
     }
 

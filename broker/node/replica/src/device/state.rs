@@ -21,6 +21,9 @@ pub const SLOW_SYNC: Duration = Duration::from_micros(500);
 /// Rates are measured over this time.
 pub(super) const PERIOD: Duration = Duration::from_secs(1);
 
+/// Clients have filled a device when they need it for this share of the time.
+pub(super) const FULL_SHARE: f64 = 0.8;
+
 /// After this many periods the bandwidth is measured again, or a failed trial is repeated.
 const PERIOD_COUNT: u32 = 64;
 
@@ -149,7 +152,7 @@ impl Device {
     fn end_period(&mut self, period: Period, length: Duration, written_size: u64) {
         // The bandwidth that the same batches would have needed with the WAL.
         let demand = ((written_size + period.bypassed_size) as f64 / length.as_secs_f64()) as u64;
-        let is_busy = period.sync_time > length * 3 / 4;
+        let is_busy = period.sync_time > length.mul_f64(FULL_SHARE);
         let is_saturated = is_busy && self.is_queued(period.small_time / period.small_count.max(1));
         self.phase = match self.phase {
             _ if !self.is_remote() => Phase::default(),

@@ -126,7 +126,7 @@ impl Rebalancer {
         let since = *self.since.get_or_insert(tick);
         if std::mem::replace(&mut self.round, image.controller_round()) != self.round {
             Arc::make_mut(&mut self.survey).replication_factors =
-                context.internal_replication_factors.into();
+                context.internal_replication_factors.clone();
             self.forget_plan();
         }
         self.note_lost(tick, image, context);

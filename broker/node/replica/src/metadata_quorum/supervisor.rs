@@ -144,7 +144,7 @@ impl Supervisor {
             connectivity,
         );
         if records.is_empty() {
-            records = self.purger.check(tick, image, context);
+            records = self.purger.check(tick, image, context, &self.rebalancer.survey().sizes);
         }
         if records.is_empty() {
             records = self.rebalancer.look(tick, image, connectivity, context, census);

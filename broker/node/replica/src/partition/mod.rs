@@ -129,7 +129,8 @@ pub struct Partition {
     ticks: u64,
     /// Retention was due while the replica was idle.
     missed_retention: bool,
-    is_backing_up: bool,
+    /// The first offset that retention keeps for a backup, or after a restore.
+    archive_floor: u64,
     /// A probe of the followers was due while the replica was idle.
     missed_probe: bool,
     /// `None` while its replicas are being changed.
@@ -181,7 +182,7 @@ impl Partition {
             has_warned: false,
             ticks: 0,
             missed_retention: false,
-            is_backing_up: false,
+            archive_floor: u64::MAX,
             missed_probe: false,
             preferred_leader: None,
             log,

@@ -8,13 +8,17 @@ use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 use synod_cluster::metadata::archive::{Archived, Extent};
-use synod_log::{AbortedTransaction, LogView, Slice};
+use synod_log::{AbortedTransaction, LogView, PartitionKey, Slice};
 
 /// Reads from the object store without blocking.
 pub trait RemoteTier: fmt::Debug + Send + Sync {
     /// Returns cached batches, or starts a download that outlives the request. A caller that is not
     /// woken must poll again after a while.
     fn poll_read(&self, root: &Extent, seek: Seek, waker: &Waker) -> RemoteRead;
+
+    /// The timestamp of the first record to consume from an offset on, or a later one as an
+    /// estimate. `None` if there is no such record. A pending caller is not woken.
+    fn poll_time(&self, key: PartitionKey, root: &Extent, offset: u64) -> Poll<Option<i64>>;
 }
 
 /// `None` if no batch matches.
@@ -27,15 +31,17 @@ pub struct Seek {
     pub offset: u64,
     pub timestamp: i64,
     pub max_size: usize,
+    /// Selects nothing if the first batch exceeds `max_size`.
+    pub must_fit: bool,
 }
 
 impl Seek {
     pub fn offset(offset: u64, max_size: usize) -> Seek {
-        Seek { offset, timestamp: i64::MIN, max_size }
+        Seek { offset, timestamp: i64::MIN, max_size, must_fit: false }
     }
 
     pub fn timestamp(timestamp: i64) -> Seek {
-        Seek { offset: 0, timestamp, max_size: 0 }
+        Seek { timestamp, ..Seek::offset(0, 0) }
     }
 }
 
@@ -96,16 +102,38 @@ impl LogReader {
 
     /// Reads from the offsets that only the object store has.
     pub fn poll_remote(&self, seek: Seek) -> RemoteRead {
-        let offsets = self.start()..self.local_start();
-        let root =
-            self.tiered().and_then(|it| Some((it, it.archived.root.clone()?.within(&offsets)?)));
-        match root {
+        match self.remote_part() {
             None => Poll::Ready(Ok(None)),
             Some((Objects { remote: Some(remote), waker, .. }, root)) => {
                 remote.poll_read(&root, seek, waker)
             }
             Some(_) => Poll::Ready(Err("object_store.url is not set on this broker".into())),
         }
+    }
+
+    /// As [`RemoteTier::poll_time`], for the offsets that only the object store has.
+    pub fn poll_remote_time(&self, key: PartitionKey, offset: u64) -> Poll<Option<i64>> {
+        match self.remote_part().filter(|(_, root)| offset < root.end) {
+            None => Poll::Ready(None),
+            Some((Objects { remote: Some(remote), .. }, root)) => {
+                remote.poll_time(key, &root, offset.max(root.start))
+            }
+            Some((_, root)) => Poll::Ready(Some(root.max_timestamp)),
+        }
+    }
+
+    fn remote_part(&self) -> Option<(&Objects, Extent)> {
+        let objects = self.tiered()?;
+        let root = objects.archived.root.clone()?.within(&(self.start()..self.local_start()))?;
+        Some((objects, root))
+    }
+
+    /// Bytes of the batches in both tiers, each counted once. `retention.bytes` limits this size.
+    pub fn size(&self) -> u64 {
+        let Some((Objects { archived, .. }, _)) = self.remote_part() else {
+            return self.local.size();
+        };
+        self.local.size().max(archived.size() + self.local.size_from(archived.end()))
     }
 
     /// As [`LogView::epoch_end_offset`]. Restored batches have new leader epochs, while committed

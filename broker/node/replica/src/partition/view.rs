@@ -1,6 +1,7 @@
 //! The partition state that all threads can read: its decided log, offsets and leadership.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -49,6 +50,7 @@ pub struct PartitionView {
     /// How many ranges of offsets cannot be read.
     corrupt_count: AtomicU64,
     retention_floor: AtomicU64,
+    backup_floor: AtomicU64,
     /// Bytes from producers and to consumers since the last report to the controller.
     traffic: AtomicU64,
     fence: ArcSwapOption<Fence>,
@@ -88,6 +90,7 @@ impl PartitionView {
             is_intact: AtomicBool::new(false),
             corrupt_count: AtomicU64::new(0),
             retention_floor: AtomicU64::new(u64::MAX),
+            backup_floor: AtomicU64::new(u64::MAX),
             traffic: AtomicU64::new(0),
             fence: ArcSwapOption::empty(),
             schedule: ArcSwapOption::empty(),
@@ -287,6 +290,17 @@ impl PartitionView {
 
     pub(crate) fn set_retention_floor(&self, offset: u64) {
         self.retention_floor.store(offset, Ordering::Relaxed);
+    }
+
+    /// While a backup runs: the first offset that it has yet to upload.
+    pub fn backup_floor(&self) -> u64 {
+        self.backup_floor.load(Ordering::Relaxed)
+    }
+
+    /// Records which offsets of its cut a backup has yet to upload.
+    pub fn set_unsaved(&self, offsets: Range<u64>) {
+        let floor = if offsets.is_empty() { u64::MAX } else { offsets.start };
+        self.backup_floor.store(floor, Ordering::Relaxed);
     }
 
     /// The long polls of this partition.

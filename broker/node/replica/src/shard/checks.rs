@@ -103,7 +103,7 @@ impl Shard {
             match step {
                 Step::Maintain { key, retain } => {
                     if let Some(partition) = self.partitions.activate(&key) {
-                        partition.set_backing_up(self.reconciler.image().catalog().is_backing_up());
+                        partition.follow_catalog(self.reconciler.image().catalog());
                         partition.maintain(now.expiry_ms(), retain, &mut self.effects)?;
                     }
                 }

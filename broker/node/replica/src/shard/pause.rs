@@ -23,6 +23,9 @@ pub(super) struct Pause {
 impl Shard {
     pub(super) fn pause(&mut self, id: PauseId, now: Now) {
         if id > self.pause.id {
+            for view in self.partitions.all().map(|it| it.view()) {
+                view.set_unsaved(view.start().max(view.tiered_end())..view.log_end());
+            }
             let led = self.partitions.all().filter_map(|it| Some((it.key(), it.position()?)));
             let deadline_ms = self.pause.deadline_ms.or(Some(now.mono_ms + MAX_PAUSE_MS));
             self.pause = Pause { id, deadline_ms, positions: led.collect() };

@@ -53,25 +53,56 @@ impl Shard {
 
     pub(super) fn tell_sizes(&mut self, now: Now) {
         let (image, sizes) = (self.reconciler.image(), &mut self.sizes);
-        if image.brokers().len() < 2 || !image.has_level(GROWTH_LEVEL) || !sizes.telling.is_free() {
+        if !image.has_level(GROWTH_LEVEL) || !sizes.telling.is_free() {
             return;
         }
         let when = (image.controller_round(), now.mono_ms / REPEAT_MS);
         if std::mem::replace(&mut sizes.when, when) != when {
             sizes.told.clear();
         }
+        // A single broker moves no replica, but decides whether to purge a deleted tiered topic.
+        let is_alone = image.brokers().len() < 2;
         let led = self.partitions.active().filter(|it| it.is_ready());
         let news = led.filter_map(|partition| {
             let key = partition.key();
-            let (size, told) = (partition.view().log().size(), sizes.told.entry(key).or_default());
-            (size.abs_diff(*told) >= LEAST_CHANGE.max(size / CHANGE_PART)).then(|| {
-                *told = size;
+            let is_tiered = partition.view().tiered_end() > 0;
+            if is_alone && !is_tiered {
+                return None;
+            }
+            let size = partition.view().log().size();
+            is_news(sizes.told.get(&key).copied(), size, is_tiered).then(|| {
+                sizes.told.insert(key, size);
                 (TopicId::of(key), key.partition, size)
             })
         });
         let news: Vec<_> = news.take(LEADERSHIP_REQUEST_PARTITIONS).collect();
         if !news.is_empty() {
             self.outputs.requests.push(sizes.telling.request(Ask::NoteSizes(news)));
+        }
+    }
+}
+
+/// The controller must learn that a tiered partition has left the disk, even if it has the earlier
+/// size from another leader.
+fn is_news(told: Option<u64>, size: u64, is_tiered: bool) -> bool {
+    let is_significant = size.abs_diff(told.unwrap_or(0)) >= LEAST_CHANGE.max(size / CHANGE_PART);
+    is_significant || (is_tiered && told.is_none_or(|told| told > 0 && size == 0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn empty_disk_of_a_tiered_partition_is_reported_once() {
+        for (told, size, expected) in [
+            (None, 0, [false, true]),
+            (Some(9), 0, [false, true]),
+            (Some(0), 0, [false, false]),
+            (Some(0), 9, [false, false]),
+            (Some(0), LEAST_CHANGE, [true, true]),
+        ] {
+            assert_eq!([false, true].map(|is_tiered| is_news(told, size, is_tiered)), expected);
         }
     }
 }

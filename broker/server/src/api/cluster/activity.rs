@@ -8,14 +8,17 @@ use synod_node::groups::{Cause, CompletedRebalance};
 use synod_wire::ApiKey;
 use synod_wire::security::ResourceType;
 
+use crate::api::operations::{Request, Response};
 use crate::api::rights;
 use crate::context::Context;
 use crate::metrics::DiskSpace;
 use crate::timeline::{Event, Kind};
 
-pub(crate) const OPERATION: &str = "\"activity\"";
+pub(crate) async fn handle(request: Request<'_>) -> Response {
+    Ok(report(request.context))
+}
 
-pub(crate) fn report(context: &Context) -> Bytes {
+fn report(context: &Context) -> Bytes {
     let (broker, metrics) = (context.broker(), context.broker().metrics());
     let (mut replicas, mut leaders, mut stored) = (0, 0, 0);
     for (_, hosted) in context.partitions().all().iter() {

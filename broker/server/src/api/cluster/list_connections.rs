@@ -8,6 +8,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::api::operations::{Request, Response};
 use crate::context::Context;
 use crate::limits::CONNECTIONS_PER_PAGE;
 use crate::open_connections::Listed;
@@ -23,6 +24,10 @@ struct Page<'a> {
     connections: Vec<Listed<'a>>,
     /// The value of `first` for the next page, if there is one.
     next: Option<u64>,
+}
+
+pub(crate) async fn handle(request: Request<'_>) -> Response {
+    Ok(page(request.context, request.parse()?))
 }
 
 pub(crate) fn page(context: &Context, Query::ListConnections { first }: Query) -> Bytes {

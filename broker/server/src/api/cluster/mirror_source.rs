@@ -5,16 +5,20 @@ use serde_json::{Value, json};
 use synod_node::groups::partition_state::{PartitionState, SCHEDULE_GROUP};
 use synod_node::metadata::TopicImage;
 use synod_node::{queues, schedule};
-use synod_wire::ErrorCode;
 use synod_wire::jobs::{JobError, Queue};
 use synod_wire::mirror::SourceQuery;
 
+use crate::api::operations::{Request, Response};
+use crate::api::queues::commands::respond;
 use crate::api::queues::leader::{stored, unavailable};
 use crate::api::queues::target::{FIND, INSPECT, open, partitions};
 use crate::context::Context;
 
-/// `context` needs only Describe on the cluster.
-pub(crate) async fn handle(context: &Context, query: SourceQuery) -> Result<Value, JobError> {
+pub(crate) async fn handle(request: Request<'_>) -> Response {
+    respond(run(request.context, request.parse()?).await)
+}
+
+async fn run(context: &Context, query: SourceQuery) -> Result<Value, JobError> {
     Ok(match query {
         SourceQuery::QueueStates { group, topic } => {
             let queue = Queue { group, topic };
@@ -33,12 +37,7 @@ pub(crate) async fn handle(context: &Context, query: SourceQuery) -> Result<Valu
         SourceQuery::DivergentOffsets { topic } => {
             json!(open(context, &Queue::named(&topic), FIND)?.divergent_offsets())
         }
-        SourceQuery::AllowsWithoutAcl if context.may_cluster() => {
-            context.config().acl.allow_without_rules.into()
-        }
-        SourceQuery::AllowsWithoutAcl => {
-            return Err(JobError::Denied(ErrorCode::CLUSTER_AUTHORIZATION_FAILED));
-        }
+        SourceQuery::AllowsWithoutAcl => context.config().acl.allow_without_rules.into(),
     })
 }
 

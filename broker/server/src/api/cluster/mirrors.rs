@@ -8,27 +8,32 @@ use synod_wire::mirror::{MirrorCommand, MirrorOperation, MirrorStatus};
 use synod_wire::security::ScramCredential;
 
 use crate::api::error_codes::of_admin_error;
-use crate::api::security::alter_security::{Refusal, check_cluster, invalid};
+use crate::api::operations::{Request, Response, unsupported};
+use crate::api::security::alter_security::{Refusal, invalid};
 use crate::api::security::{alter_security, users};
 use crate::api::topics::delete_topics;
 use crate::context::Context;
 use crate::handles::response::answer;
 use crate::security::audit::{AUDIT, field};
 
-/// `looking` has the rights that the status needs. A check needs those of a change, because the
-/// broker connects to the address in it.
-pub(crate) async fn handle(
-    context: &Context,
-    looking: &Context,
-    command: MirrorCommand,
-) -> Result<Bytes, Refusal> {
-    check_cluster(if command == MirrorCommand::Mirrors { looking } else { context })?;
-    match command {
+pub(crate) async fn handle(request: Request<'_>) -> Response {
+    let context = request.context;
+    match request.parse()? {
         MirrorCommand::Mirrors => status(context).await,
         MirrorCommand::Mirror(name, operation) => operate(context, name, operation).await,
         MirrorCommand::ImportUsers(users) => import_users(context, users).await,
-        _ => Err(invalid("This broker does not support the operation.")),
+        _ => Err(unsupported()),
     }
+}
+
+pub(crate) fn audit(request: Request<'_>) -> Result<(), Refusal> {
+    if let MirrorCommand::Mirror(name, operation) = request.parse()? {
+        let principal = field(request.context.principal());
+        let host = request.context.peer().ip();
+        let mirror = field(&name);
+        tracing::info!(target: AUDIT, principal, %host, mirror, ?operation, "mirror operation requested");
+    }
+    Ok(())
 }
 
 async fn status(context: &Context) -> Result<Bytes, Refusal> {
@@ -76,9 +81,6 @@ async fn operate(
     name: String,
     operation: MirrorOperation,
 ) -> Result<Bytes, Refusal> {
-    let (principal, host) = (field(context.principal()), context.peer().ip());
-    let mirror = field(&name);
-    tracing::info!(target: AUDIT, principal, %host, mirror, ?operation, "mirror operation requested");
     if matches!(operation, MirrorOperation::Delete(true) | MirrorOperation::Rewind(_))
         && !context.config().delete_topic_enable
     {

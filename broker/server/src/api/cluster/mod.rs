@@ -3,7 +3,7 @@
 pub(super) mod activity;
 pub(super) mod alter_partition_reassignments;
 pub(super) mod alter_replica_log_dirs;
-mod backups;
+pub(super) mod backups;
 pub(super) mod describe_cluster;
 pub(super) mod describe_log_dirs;
 pub(super) mod describe_quorum;
@@ -13,3 +13,4 @@ pub(super) mod list_partition_reassignments;
 pub(crate) mod mirror_source;
 pub(super) mod mirrors;
 pub(super) mod operate_cluster;
+pub(super) mod tiered_sizes;

@@ -4,91 +4,56 @@
 use synod_node::controller::request::Operate;
 use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
 use synod_wire::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
-use synod_wire::messages::operate_cluster::{
-    ClusterOperation, OperateClusterRequest, OperateClusterResponse, Outlook, VERSION_FEATURE,
-};
+use synod_wire::messages::operate_cluster::{ClusterOperation, Outlook, VERSION_FEATURE};
 use synod_wire::messages::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 use synod_wire::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use synod_wire::messages::update_features::{
     UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
-use synod_wire::{ApiKey, ErrorCode, RequestHeader, Str, Uuid};
+use synod_wire::{ErrorCode, RequestHeader, Str, Uuid};
 use tokio::time::{Instant, sleep};
 
-use super::{activity, backups, list_connections, mirror_source, mirrors};
 use crate::api::api_versions::finalized;
 use crate::api::error_codes::of_admin_error;
-use crate::api::security::access_keys;
-use crate::api::security::alter_security::{Refusal, check_cluster, invalid};
-use crate::api::topics::deleted_topics;
-use crate::api::{queues, rights};
+use crate::api::operations::{Request, Response};
+use crate::api::security::alter_security::{Refusal, check_cluster};
 use crate::context::Context;
 use crate::limits::{CARRY_OUT_TIMEOUT, ISR_REPORT_INTERVAL, ISR_REPORT_MAX_AGE};
 use crate::security::audit::{AUDIT, field};
 
-pub(crate) async fn handle(
-    context: &Context,
-    header: &RequestHeader,
-    request: OperateClusterRequest,
-) -> OperateClusterResponse {
-    let outcome = async {
-        let looking = context.with_rights(rights(ApiKey::LIST_PARTITION_REASSIGNMENTS));
-        if let Ok(query) = serde_json::from_str(&request.operation) {
-            check_cluster(&looking)?;
-            return Ok(list_connections::page(context, query));
-        }
-        if &*request.operation == activity::OPERATION {
-            check_cluster(&looking)?;
-            return Ok(activity::report(context));
-        }
-        if let Ok(command) = serde_json::from_str(&request.operation) {
-            return Box::pin(mirrors::handle(context, &looking, command)).await;
-        }
-        if let Ok(command) = serde_json::from_str(&request.operation) {
-            return Box::pin(deleted_topics::handle(context, header, command, request.dry_run))
-                .await;
-        }
-        if let Ok(query) = serde_json::from_str(&request.operation) {
-            return queues::commands::respond(
-                Box::pin(mirror_source::handle(&looking, query)).await,
-            );
-        }
-        if !request.dry_run
-            && let Ok(command) = serde_json::from_str(&request.operation)
-        {
-            return Box::pin(queues::commands::handle(context, header, command)).await;
-        }
-        if !request.dry_run
-            && let Ok(command) = serde_json::from_str(&request.operation)
-        {
-            return Box::pin(access_keys::handle(context, &looking, command)).await;
-        }
-        if !request.dry_run
-            && let Ok(command) = serde_json::from_str(&request.operation)
-        {
-            return Box::pin(backups::handle(context, &looking, command)).await;
-        }
-        check_cluster(if request.dry_run { &looking } else { context })?;
-        let operation = serde_json::from_str(&request.operation)
-            .map_err(|_| invalid("This broker does not support the operation."))?;
-        let outlook = operate(context, operation, request.dry_run).await?;
-        Ok::<_, Refusal>(serde_json::to_vec(&outlook).unwrap_or_default().into())
-    }
-    .await;
-    let outlook = outcome.as_ref().ok().cloned().unwrap_or_default();
-    let (error_code, error_message) = outcome.err().unwrap_or_default();
-    OperateClusterResponse { error_code, error_message, outlook, ..Default::default() }
+pub(crate) async fn handle(request: Request<'_>) -> Response {
+    let outlook = submit(request.context, request.parse()?, request.is_dry_run).await?;
+    Ok(serde_json::to_vec(&outlook).unwrap_or_default().into())
 }
 
+pub(crate) fn audit(request: Request<'_>) -> Result<(), Refusal> {
+    write_audit_line(request.context, &request.parse()?);
+    Ok(())
+}
+
+fn write_audit_line(context: &Context, operation: &ClusterOperation) {
+    let principal = field(context.principal());
+    let host = context.peer().ip();
+    tracing::info!(target: AUDIT, principal, %host, ?operation, "cluster operation requested");
+}
+
+/// Carries out an operation that one of Kafka's APIs stands for.
 async fn operate(
     context: &Context,
     operation: ClusterOperation,
     dry_run: bool,
 ) -> Result<Outlook, Refusal> {
     if !dry_run {
-        let (principal, host) = (field(context.principal()), context.peer().ip());
-        tracing::info!(target: AUDIT, principal, %host, ?operation, "cluster operation requested");
+        write_audit_line(context, &operation);
     }
+    submit(context, operation, dry_run).await
+}
+
+async fn submit(
+    context: &Context,
+    operation: ClusterOperation,
+    dry_run: bool,
+) -> Result<Outlook, Refusal> {
     let unverified = match operation {
         ClusterOperation::Replace(number) => unverified_beside(context, number).await,
         _ => Vec::new(),

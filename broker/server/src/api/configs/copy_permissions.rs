@@ -21,7 +21,7 @@ use crate::handles::response::answer;
 pub(crate) const SCHEDULE_NEEDS: &str =
     "Setting schedule.target also needs Read on the topic, and Write on the target.";
 
-const DEAD_LETTERS_NEED: &str = "Configuring dead letters also needs Read on the group and its \
+pub(crate) const DEAD_LETTERS_NEED: &str = "Configuring dead letters also needs Read on the group and its \
     topics, and Write on the dead-letter topic.";
 
 const UNKNOWN_TOPICS_NEED: &str = "Configuring dead letters needs Read on all topics while the \
@@ -72,6 +72,15 @@ async fn check_dead_letters(
         let writing = context.with_rights(&[(Write, Topic)]);
         writing.check(Topic, target).map_err(because(DEAD_LETTERS_NEED))?;
     }
+    check_copied_topics(context, group).await
+}
+
+/// Checks that the client may read what a group's dead letters are copied from.
+pub(crate) async fn check_copied_topics(context: &Context, group: &str) -> Result<(), Refusal> {
+    if !context.is_checked() {
+        return Ok(());
+    }
+    let image = context.image();
     let reading = context.with_rights(&[(Read, Topic), (Read, Group)]);
     reading.check(Group, group).map_err(because(DEAD_LETTERS_NEED))?;
     let check = move |topic: &TopicImage| reading.check(Topic, &topic.name);

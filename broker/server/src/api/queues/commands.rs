@@ -10,21 +10,17 @@ use synod_wire::jobs::{Command, JobError, Purged, Queue};
 use synod_wire::schedule::TARGET;
 use synod_wire::{ErrorCode, RequestHeader};
 
-use super::leader;
-use super::target::{CONSUME, DISCARD, INSPECT, SEND, delays, open, partitions};
+use super::target::{CONSUME, DISCARD, INSPECT, SEND, open, partitions};
+use super::{expiry, leader};
 use crate::api::deletion_log::Requester;
-use crate::api::security::alter_security::Refusal;
+use crate::api::operations::{Request, Response};
 use crate::context::{Context, Rights};
 
-pub(crate) async fn handle(
-    context: &Context,
-    header: &RequestHeader,
-    command: Command,
-) -> Result<Bytes, Refusal> {
-    respond(run(context, header, command).await)
+pub(crate) async fn handle(request: Request<'_>) -> Response {
+    respond(run(request.context, request.header, request.parse()?).await)
 }
 
-pub(crate) fn respond(result: Result<Value, JobError>) -> Result<Bytes, Refusal> {
+pub(crate) fn respond(result: Result<Value, JobError>) -> Response {
     match result {
         Ok(response) => Ok(response.to_string().into()),
         Err(error) => Err((error.code(), Some(error.to_string().into()))),
@@ -43,6 +39,7 @@ async fn run(
         }
         Command::ListUnfinished { queue, partition } => {
             let key = partition_of(context, &queue, partition, INSPECT)?;
+            expiry::expire(context.broker(), &queue.group, key).await?;
             return Ok(json!(
                 leader::summary(context.broker(), &queue.group, key).await?.unfinished()
             ));
@@ -86,18 +83,31 @@ fn partition_of(
     key.ok_or_else(|| JobError::Invalid(format!("topic {} has no partition {index}", queue.topic)))
 }
 
-/// Finishes all records for this group alone, and deletes the topic's delayed jobs.
+/// Finishes all records for this group alone, and deletes the topic's delayed jobs unless they are
+/// also those of another queue.
 pub(crate) async fn purge(
     context: &Context,
     header: &RequestHeader,
     queue: &Queue,
 ) -> Result<Purged, JobError> {
     let (topic, broker) = (open(context, queue, DISCARD)?, context.broker());
+    let image = context.image();
+    let is_shared = image.queues_reading(&queue.topic).any(|it| it.name != queue.group);
+    let delay_topic = image.delay_topic(&queue.topic).filter(|_| !is_shared).cloned();
+    if let Some(protected) =
+        delay_topic.iter().chain([&topic]).find(|it| it.has_record_protection())
+    {
+        let name = &protected.name;
+        return Err(JobError::Invalid(format!(
+            "the records of topic {name} are protected; first run `synod topic alter {name} \
+             --unset record.protection`"
+        )));
+    }
     let logged =
         Requester(context, header).begin("queue purge", &queue.group).of(queue.topic.clone());
     let mut purged = Purged::default();
     // These go first, or one could become due between the two steps.
-    for key in delays(&context.image(), &queue.topic).iter().flat_map(|it| partitions(it)) {
+    for key in delay_topic.iter().flat_map(|it| partitions(it)) {
         purged.delayed += leader::pending(broker, key, None).await?;
         let end = leader::offsets(broker, key).await?.end;
         leader::repeat(broker, key, || Trim(end), leader::ready).await?;

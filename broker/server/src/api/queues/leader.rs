@@ -7,7 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_log::key::PartitionKey;
 use synod_node::calls::{Call, CallError};
-use synod_node::groups::partition_state::{PartitionState, PeekState, ReadOffsets, StateKey};
+use synod_node::groups::partition_state::{
+    GroupUse, PartitionState, PeekState, ReadOffsets, ReadUse, StateKey,
+};
 use synod_node::metadata::{TopicId, named};
 use synod_node::queues::{QueueError, Summary, Update, Updated};
 use synod_node::schedule::CountPending;
@@ -93,6 +95,13 @@ pub(crate) async fn pending(
     id: Option<Bytes>,
 ) -> Result<u64, JobError> {
     repeat(broker, key, || CountPending(id.clone()), ready).await
+}
+
+pub(crate) async fn group_use(broker: &Broker, group: &str) -> Result<GroupUse, JobError> {
+    match broker.calls().group_coordinator(group) {
+        Some(coordinator) => repeat(broker, coordinator, || ReadUse(group.into()), ready).await,
+        None => Ok(GroupUse::Unused),
+    }
 }
 
 /// A group's stored state of a partition.

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use synod_log::key::PartitionKey;
 use synod_node::groups::partition_state::is_reserved;
+use synod_node::metadata::queue::QueueImage;
 use synod_node::metadata::{JOB_LEVEL, MetadataImage, TopicImage, is_internal};
-use synod_wire::jobs::{JobError, Queue, delay_topic};
-use synod_wire::schedule::TARGET;
+use synod_wire::jobs::{JobError, Queue};
 use synod_wire::security::Operation::{Delete, Describe, Read, Write};
 use synod_wire::security::ResourceType::{Group, Topic};
 
@@ -21,6 +21,8 @@ pub(crate) const DISCARD: Rights = &[(Delete, Topic), (Read, Group)];
 /// Bytes of the id of a group that can have configs.
 const GROUP_SIZE: usize = 1024;
 
+const RESERVED: &str = "the queue's name is empty, too long or reserved";
+
 /// The queue's topic, if the client has these permissions.
 pub(crate) fn open(
     context: &Context,
@@ -31,30 +33,34 @@ pub(crate) fn open(
         let name = if *kind == Group { &queue.group } else { &queue.topic };
         context.with_rights(rights).check(*kind, name).map_err(JobError::Denied)?;
     }
+    check_name(context, &queue.group)?;
+    if is_internal(&queue.topic) {
+        return Err(JobError::Invalid(RESERVED.into()));
+    }
     let image = context.image();
-    if !image.has_level(JOB_LEVEL) {
+    let topic = image.topic(&queue.topic).filter(|it| !it.partitions.is_empty());
+    topic.cloned().ok_or_else(|| JobError::NoQueue(queue.group.chars().take(256).collect()))
+}
+
+/// Checks that the cluster can have a queue with this name.
+pub(super) fn check_name(context: &Context, name: &str) -> Result<(), JobError> {
+    if !context.image().has_level(JOB_LEVEL) {
         let message =
             format!("this operation needs cluster version {JOB_LEVEL}; finish the upgrade");
         return Err(JobError::Invalid(message));
     }
-    let name = || queue.group.chars().take(256).collect();
-    if !(1..=GROUP_SIZE).contains(&queue.group.len())
-        || is_reserved(&queue.group)
-        || is_internal(&queue.topic)
-    {
-        return Err(JobError::Invalid("the queue's name is empty, too long or reserved".into()));
+    if !(1..=GROUP_SIZE).contains(&name.len()) || is_reserved(name) {
+        return Err(JobError::Invalid(RESERVED.into()));
     }
-    let topic = image.topic(&queue.topic).filter(|it| !it.partitions.is_empty());
-    topic.cloned().ok_or_else(|| JobError::NoQueue(name()))
+    Ok(())
+}
+
+/// The partitions of all job topics, in order.
+pub(crate) fn partitions_of(image: &MetadataImage, queue: &QueueImage) -> Vec<PartitionKey> {
+    queue.topics.iter().filter_map(|name| image.topic(name)).flat_map(|it| partitions(it)).collect()
 }
 
 pub(crate) fn partitions(topic: &TopicImage) -> impl Iterator<Item = PartitionKey> + use<> {
     let id = topic.id;
     (0..topic.partitions.len() as u32).map(move |index| id.partition(index))
-}
-
-/// The topic that holds the delayed jobs of this one.
-pub(crate) fn delays(image: &MetadataImage, topic: &str) -> Option<Arc<TopicImage>> {
-    let found = image.topic(&delay_topic(topic))?;
-    (found.configs.get(TARGET)? == topic).then(|| found.clone())
 }

@@ -11,7 +11,7 @@ use synod_wire::messages::delete_records::{
 };
 use synod_wire::{ErrorCode, RequestHeader};
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::lookup::Lookup;
 use super::produce::{MIN_TIMEOUT, wire_offset};
@@ -24,6 +24,11 @@ use crate::handles::response::answer;
 
 /// Offset that stands for the high watermark.
 const HIGH_WATERMARK: i64 = -1;
+
+/// How long a request may wait for a backup to upload its records, and how often it checks that.
+/// Kafka Streams deletes records every 30 s, and would otherwise make most backups partial.
+const MAX_BACKUP_WAIT: Duration = Duration::from_secs(10);
+const BACKUP_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// One partition's deletion in flight.
 struct Deleted<'a> {
@@ -39,6 +44,7 @@ pub(crate) async fn handle(
 ) -> DeleteRecordsResponse {
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let deadline = Instant::now() + timeout.max(MIN_TIMEOUT);
+    let backup_deadline = Instant::now() + MAX_BACKUP_WAIT.min(timeout / 2);
     let lookup = Lookup::new(context);
     let rights = TopicRights::new(context, request.topics.iter().map(|topic| &topic.name));
     let asked = request.topics.into_iter().flat_map(|topic| {
@@ -49,7 +55,9 @@ pub(crate) async fn handle(
     let mut begun = Vec::with_capacity(asked.len());
     for (name, partition) in asked {
         let deleted = match rights.check(&name, partition.partition_index) {
-            Ok(()) => begin(Requester(context, header), &lookup, &name, &partition).await,
+            Ok(()) => {
+                begin(Requester(context, header), &lookup, &name, &partition, backup_deadline).await
+            }
             Err(code) => Err(code),
         };
         begun.push((name, partition.partition_index, deleted));
@@ -75,13 +83,15 @@ async fn begin<'a>(
     lookup: &Lookup<'_>,
     topic: &str,
     partition: &DeleteRecordsPartition,
+    backup_deadline: Instant,
 ) -> Result<Deleted<'a>, ErrorCode> {
     let led = lookup.led(topic, partition.partition_index, -1).await;
     if is_internal(topic) && !matches!(led, Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
     let (view, _) = led?;
-    if !view.config().delete || view.config().mirror.is_some() {
+    let is_protected = context.image().topic(topic).is_some_and(|it| it.has_record_protection());
+    if is_protected || !view.config().delete || view.config().mirror.is_some() {
         return Err(ErrorCode::POLICY_VIOLATION);
     }
     let before = match partition.offset {
@@ -89,10 +99,15 @@ async fn begin<'a>(
         offset => Some(u64::try_from(offset).map_err(|_| ErrorCode::OFFSET_OUT_OF_RANGE)?),
     };
     let (old_start, end) = (view.start(), before.unwrap_or(view.high_watermark()));
+    let is_unsaved =
+        || view.backup_floor() < end && context.image().catalog().is_backup_advancing();
+    while is_unsaved() && Instant::now() < backup_deadline {
+        sleep(BACKUP_POLL_INTERVAL).await;
+    }
     let detail = format!("partition {}, offsets {old_start}..{end}", partition.partition_index);
     let logged = requester.begin("record deletion", topic).of(detail);
     let (reply, new_start) = answer();
-    let request = ShardRequest::Delete { key: view.key(), before, reply };
+    let request = ShardRequest::Delete { key: view.key(), before: Some(end), reply };
     match context.broker().shard(view.shard()).send(request).await {
         true => Ok(Deleted { old_start, new_start, logged }),
         false => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),

@@ -1,6 +1,8 @@
 //! ListOffsets (2): finds offsets by time, and the ends of logs.
 
 use std::collections::HashMap;
+use std::task::{Poll, ready};
+use std::time::Duration;
 
 use synod_node::partition::PartitionView;
 use synod_wire::messages::list_offsets::{
@@ -9,6 +11,7 @@ use synod_wire::messages::list_offsets::{
 };
 use synod_wire::security::ResourceType::Topic;
 use synod_wire::{ErrorCode, RequestHeader, Str};
+use tokio::time::{Instant, sleep};
 
 use super::fetch::is_isolated;
 use super::lookup::Lookup;
@@ -35,6 +38,23 @@ const EARLIEST_LOCAL_FROM: i16 = 8;
 const LATEST_TIERED_FROM: i16 = 9;
 const EARLIEST_PENDING_UPLOAD_FROM: i16 = 11;
 
+/// How long a request waits for the object store, and how often it checks.
+const REMOTE_TIMEOUT: Duration = Duration::from_secs(25);
+const REMOTE_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Searches of one request that wait for the object store at the same time.
+const REMOTE_SEARCH_COUNT: usize = 128;
+
+/// One partition of a request.
+struct Query<'a> {
+    topic: Result<&'a str, ErrorCode>,
+    asked: &'a ListOffsetsPartition,
+    /// A search by time has found nothing before this offset.
+    searched_end: u64,
+    /// The indexes of its topic and of its partition in the response.
+    place: (usize, usize),
+}
+
 pub(crate) async fn handle(
     context: &Context,
     header: &RequestHeader,
@@ -48,30 +68,22 @@ pub(crate) async fn handle(
         }
     }
     let is_isolated = is_isolated(request.isolation_level);
+    let mut queries = Vec::with_capacity(counts.len());
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
         let allowed = context.check(Topic, &topic.name);
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for asked in &topic.partitions {
             // A partition that is named twice gets one answer, and not to either question.
-            let answer = match counts.remove(&(&topic.name, asked.partition_index)) {
-                Some(1) => {
-                    answer(
-                        &lookup,
-                        allowed.map(|()| &*topic.name),
-                        asked,
-                        (header.api_version, is_isolated),
-                    )
-                    .await
-                }
+            let topic = match counts.remove(&(&topic.name, asked.partition_index)) {
+                Some(1) => allowed.map(|()| &*topic.name),
                 Some(_) => Err(ErrorCode::INVALID_REQUEST),
                 None => continue,
             };
-            partitions.push(answer.unwrap_or_else(|error_code| ListOffsetsPartitionResponse {
-                partition_index: asked.partition_index,
-                error_code,
-                ..Default::default()
-            }));
+            let place = (topics.len(), partitions.len());
+            queries.push(Query { topic, asked, searched_end: 0, place });
+            let partition_index = asked.partition_index;
+            partitions.push(ListOffsetsPartitionResponse { partition_index, ..Default::default() });
         }
         if partitions.is_empty() && !topic.partitions.is_empty() {
             continue;
@@ -79,15 +91,47 @@ pub(crate) async fn handle(
         let name = topic.name.clone();
         topics.push(ListOffsetsTopicResponse { name, partitions });
     }
+    answer_all(&lookup, queries, (header.api_version, is_isolated), &mut topics).await;
     ListOffsetsResponse { topics, ..Default::default() }
+}
+
+/// Searches one batch at a time, while the downloads for many partitions run.
+async fn answer_all(
+    lookup: &Lookup<'_>,
+    queries: Vec<Query<'_>>,
+    options: (i16, Result<bool, ErrorCode>),
+    topics: &mut [ListOffsetsTopicResponse],
+) {
+    let deadline = Instant::now() + REMOTE_TIMEOUT;
+    let mut unstarted = queries.into_iter();
+    let mut waiting = Vec::new();
+    loop {
+        for mut query in std::mem::take(&mut waiting).into_iter().chain(&mut unstarted) {
+            let (topic, partition) = query.place;
+            let response = &mut topics[topic].partitions[partition];
+            match answer(lookup, &mut query, options).await {
+                Poll::Ready(Ok(found)) => *response = found,
+                Poll::Ready(Err(code)) => response.error_code = code,
+                Poll::Pending if Instant::now() < deadline => waiting.push(query),
+                Poll::Pending => response.error_code = ErrorCode::REQUEST_TIMED_OUT,
+            }
+            if waiting.len() == REMOTE_SEARCH_COUNT {
+                break;
+            }
+        }
+        if waiting.is_empty() {
+            return;
+        }
+        sleep(REMOTE_POLL_INTERVAL).await;
+    }
 }
 
 async fn answer(
     lookup: &Lookup<'_>,
-    topic: Result<&str, ErrorCode>,
-    asked: &ListOffsetsPartition,
+    query: &mut Query<'_>,
     (version, is_isolated): (i16, Result<bool, ErrorCode>),
-) -> Result<ListOffsetsPartitionResponse, ErrorCode> {
+) -> Poll<Result<ListOffsetsPartitionResponse, ErrorCode>> {
+    let Query { topic, asked, .. } = *query;
     let (view, round) =
         lookup.led(topic?, asked.partition_index, asked.current_leader_epoch).await?;
     let end = if is_isolated? { view.last_stable_offset() } else { view.high_watermark() };
@@ -104,8 +148,10 @@ async fn answer(
         EARLIEST_PENDING_UPLOAD if version >= EARLIEST_PENDING_UPLOAD_FROM => {
             tiered_end.map(|it| (it, -1))
         }
-        timestamp if timestamp >= 0 => time_search::first_at(&view, end, timestamp).await?,
-        _ => return Err(ErrorCode::UNSUPPORTED_VERSION),
+        timestamp if timestamp >= 0 => {
+            ready!(time_search::first_at(&view, &mut query.searched_end, end, timestamp).await)?
+        }
+        _ => return Poll::Ready(Err(ErrorCode::UNSUPPORTED_VERSION)),
     };
     let (offset, timestamp) = found.unwrap_or((-1, -1));
     let leader_epoch = match found {
@@ -115,13 +161,13 @@ async fn answer(
         Some(_) if log.is_remote(offset.cast_unsigned()) => None,
         Some(_) => epoch_of(&view, offset).or(i32::try_from(round).ok()),
     };
-    Ok(ListOffsetsPartitionResponse {
+    Poll::Ready(Ok(ListOffsetsPartitionResponse {
         partition_index: asked.partition_index,
         error_code: ErrorCode::NONE,
         timestamp,
         offset,
         leader_epoch: leader_epoch.unwrap_or(-1),
-    })
+    }))
 }
 
 /// The leader epoch of the record at an offset; `None` in a log without any.

@@ -21,6 +21,7 @@ use synod_node::partition::{
 };
 use synod_node::security::QuotaKey;
 use synod_node::shard::{PARTITIONS_PER_SHARD, ShardRequest};
+use synod_wire::batch::RecordIter;
 use synod_wire::messages::produce::{
     BatchIndexAndErrorMessage, PartitionProduceData, PartitionProduceResponse, ProduceRequest,
     ProduceResponse, TopicProduceResponse,
@@ -33,6 +34,7 @@ use transactional::{check_transactions, is_plain};
 
 use super::current_leaders::CurrentLeaders;
 use super::lookup::Lookup;
+use super::schema_validation;
 use super::succession::taken_over;
 use crate::api::{Answer, ApiError, Call, Pending};
 use crate::clock;
@@ -241,7 +243,7 @@ async fn check(
     view.metrics().produce_requests.add(1);
     let config = Arc::clone(&view.config());
     let checked = look_at(partition, &config, topic, call.header.api_version).await;
-    let (batch, log_append_time) = checked.map_err(|refusal| {
+    let (batch, log_append_time, records) = checked.map_err(|refusal| {
         let tells = refusal.tells_start;
         (refusal, if tells { wire_offset(view.start()) } else { -1 })
     })?;
@@ -249,29 +251,39 @@ async fn check(
         let message = Some("the producer id is reserved for scheduled delivery".to_owned());
         return Err((Refusal { message, ..ErrorCode::INVALID_RECORD.into() }, -1));
     }
+    if let Some(records) = records {
+        let checked =
+            schema_validation::check(&call.context, (topic, &config, view.metrics()), &records);
+        Box::pin(checked).await.map_err(|refusal| (refusal, wire_offset(view.start())))?;
+    }
     let claim = claims.make(call, &view, &config).await.map_err(|refusal| (refusal, -1))?;
     let (key, connection) = (view.key(), call.context.number());
     let item = AppendItem { log_append_time, claim, connection, ..AppendItem::new(key, batch) };
     Ok((view, item))
 }
 
-/// Validates a partition's batch. Expensive validation runs on a blocking thread.
+/// Validates a partition's batch. Expensive validation runs on a blocking thread. The records are
+/// returned if their schemas may have to be checked.
 async fn look_at(
     partition: PartitionProduceData,
     config: &Arc<TopicConfig>,
     topic: &str,
     version: i16,
-) -> Result<(Batch, bool), Refusal> {
+) -> Result<(Batch, bool, Option<RecordIter>), Refusal> {
     let index = partition.index;
     let mut received = parse(partition.records.unwrap_or_default())?;
     let now = clock::now().wall_ms;
     let brief = validate(&mut received, config, version, (topic, index), Effort::Brief, now)?;
-    if let Some(valid) = brief {
-        return Ok(valid);
+    if let Some((batch, log_append_time)) = brief {
+        return Ok((batch, log_append_time, received.into_records()));
     }
     let (config, topic) = (config.clone(), topic.to_owned());
-    let work =
-        move || validate(&mut received, &config, version, (&topic, index), Effort::Full, now);
+    let work = move || {
+        let valid = validate(&mut received, &config, version, (&topic, index), Effort::Full, now)?;
+        Ok::<_, Refusal>(
+            valid.map(|(batch, log_append_time)| (batch, log_append_time, received.into_records())),
+        )
+    };
     let full = tokio::task::spawn_blocking(work).await.unwrap_or(Ok(None))?;
     // The validation task itself failed, so there is no more specific error.
     full.ok_or(ErrorCode::UNKNOWN_SERVER_ERROR.into())

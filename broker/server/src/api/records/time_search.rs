@@ -5,24 +5,18 @@
 
 use std::cmp::Reverse;
 use std::ops::Range;
-use std::task::Poll;
-use std::time::Duration;
+use std::task::{Poll, ready};
 
 use bytes::Bytes;
 use synod_log::LogView;
-use synod_node::partition::{LogReader, PartitionView, Seek};
+use synod_node::partition::{PartitionView, Seek};
 use synod_wire::ErrorCode;
 use synod_wire::batch::{Batch, BatchError};
-use tokio::time::{Instant, timeout_at};
 
 use crate::api::error_codes::of_log_error;
 
 /// Largest decompressed size of a batch that is searched, in bytes.
 const DECOMPRESSED_SIZE: usize = 256 << 20;
-
-/// How long a search waits for the object store, and how often it checks.
-const REMOTE_TIMEOUT: Duration = Duration::from_secs(25);
-const REMOTE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A record's offset and timestamp.
 type Found = Option<(i64, i64)>;
@@ -37,20 +31,21 @@ struct Candidate {
 }
 
 /// The first record below `end` with a timestamp at or after `timestamp`.
+///
+/// It is pending while it needs a download. The next call then continues at `searched_end`.
 pub(super) async fn first_at(
     view: &PartitionView,
+    searched_end: &mut u64,
     end: u64,
     timestamp: i64,
-) -> Result<Found, ErrorCode> {
-    let deadline = Instant::now() + REMOTE_TIMEOUT;
-    let mut from = 0;
-    while from < end {
+) -> Poll<Result<Found, ErrorCode>> {
+    while *searched_end < end {
         let log = view.reader();
         let local_start = log.local_start();
-        from = from.max(log.start());
-        let seek = Seek { offset: from, ..Seek::timestamp(timestamp) };
-        let remote = timeout_at(deadline, remote_batch(&log, seek)).await;
-        let remote = remote.unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT))?;
+        let from = log.start().max(*searched_end);
+        let remote = ready!(log.poll_remote(Seek { offset: from, ..Seek::timestamp(timestamp) }));
+        let remote = remote.or(Err(ErrorCode::KAFKA_STORAGE_ERROR))?;
+        let remote = remote.and_then(|mut it| it.slice.batches.pop());
         let is_local = remote.is_none();
         let search = move || match remote {
             Some(batch) => search_batch(batch, from, timestamp).map(Some),
@@ -63,11 +58,11 @@ pub(super) async fn first_at(
         }
         let Some(candidate) = candidate? else { break };
         if candidate.first.is_some() {
-            return Ok(candidate.first);
+            return Poll::Ready(Ok(candidate.first));
         }
-        from = candidate.offsets.end;
+        *searched_end = candidate.offsets.end;
     }
-    Ok(None)
+    Poll::Ready(Ok(None))
 }
 
 /// The first record with the greatest timestamp below `end`. As in Kafka, this search covers only
@@ -110,16 +105,6 @@ async fn blocking<T: Send + 'static>(
     search: impl FnOnce() -> Result<T, ErrorCode> + Send + 'static,
 ) -> Result<T, ErrorCode> {
     tokio::task::spawn_blocking(search).await.unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR))
-}
-
-async fn remote_batch(log: &LogReader, seek: Seek) -> Result<Option<Bytes>, ErrorCode> {
-    loop {
-        match log.poll_remote(seek) {
-            Poll::Ready(Ok(found)) => return Ok(found.and_then(|mut it| it.slice.batches.pop())),
-            Poll::Ready(Err(_)) => return Err(ErrorCode::KAFKA_STORAGE_ERROR),
-            Poll::Pending => tokio::time::sleep(REMOTE_POLL_INTERVAL).await,
-        }
-    }
 }
 
 fn search_local(

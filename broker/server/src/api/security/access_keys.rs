@@ -1,26 +1,21 @@
 //! Creates, lists and deletes the access keys of the SQS API.
 
-use bytes::Bytes;
 use synod_node::controller::request::SecurityItem;
 use synod_node::metadata::JOB_LEVEL;
 use synod_node::security::{AccessKey, Change, Secret};
 use synod_wire::ErrorCode;
 use synod_wire::jobs::{self, KeyCommand};
 
-use super::alter_security::{Refusal, alter, check_cluster, checked_name, invalid};
+use super::alter_security::{Refusal, alter, checked_name, invalid};
+use crate::api::operations::{Request, Response};
 use crate::clock::unix_time_ms;
 use crate::context::Context;
 use crate::random::random_id;
 
-/// `looking` needs only Describe on the cluster.
-pub(crate) async fn handle(
-    context: &Context,
-    looking: &Context,
-    command: KeyCommand,
-) -> Result<Bytes, Refusal> {
-    check_cluster(if matches!(command, KeyCommand::ListAccessKeys) { looking } else { context })?;
+pub(crate) async fn handle(request: Request<'_>) -> Response {
+    let context = request.context;
     let keys = context.image().security().access_keys.clone();
-    let listed = match command {
+    let listed = match request.parse()? {
         KeyCommand::ListAccessKeys => keys.iter().map(|(id, key)| described(id, key)).collect(),
         KeyCommand::CreateAccessKey { user } => {
             let random = || random_id().map_err(|error| invalid(error.to_string()));

@@ -127,8 +127,13 @@ fn acl_of(creation: &AclCreation) -> Result<Acl, Refusal> {
     if acl.resource_type == ResourceType::Cluster && acl.name != CLUSTER_NAME {
         return Err(invalid(format!("The name of the cluster resource must be {CLUSTER_NAME}.")));
     }
-    if !acl.principal.contains(':') {
+    let Some((kind, _)) = acl.principal.split_once(':') else {
         return Err(invalid("A principal must have the form User:NAME."));
+    };
+    let is_miscased =
+        ["User", "Group"].iter().any(|it| *it != kind && it.eq_ignore_ascii_case(kind));
+    if is_miscased && acl.permission == Permission::Deny {
+        return Err(invalid("This ACL would deny nothing. Write User:NAME or Group:NAME."));
     }
     if acl.host != "*" && acl.host.parse::<IpAddr>().is_err() {
         return Err(invalid("The host of an ACL must be * or an IP address."));

@@ -7,34 +7,30 @@ use synod_node::controller::Ask;
 use synod_node::controller::undelete::not_deleted;
 use synod_node::metadata::{AdminError, MetadataImage, TopicId, TopicImage};
 use synod_wire::deleted_topics::{DeletedTopic, DeletedTopicsCommand as Command};
-use synod_wire::{ApiKey, ErrorCode, RequestHeader, Uuid};
+use synod_wire::{ApiKey, ErrorCode, Uuid};
 
 use super::delete_topics::DISABLED;
 use super::mutations;
 use crate::api::deletion_log::{Deletion, Requester};
 use crate::api::error_codes::of_admin_error;
+use crate::api::operations::{Request, Response, unsupported};
+use crate::api::queues::deletion::prepare_topic_undelete;
 use crate::api::rights;
 use crate::api::security::alter_security::{Refusal, invalid};
 use crate::context::Context;
 
-pub(crate) async fn handle(
-    context: &Context,
-    header: &RequestHeader,
-    command: Command,
-    dry_run: bool,
-) -> Result<Bytes, Refusal> {
-    let requester = Requester(context, header);
-    match command {
+pub(crate) async fn handle(request: Request<'_>) -> Response {
+    let context = request.context;
+    let requester = Requester(context, request.header);
+    match request.parse()? {
         Command::ListDeletedTopics(name) => {
             let context = context.clone();
             let listed = tokio::task::spawn_blocking(move || list(&context, name.as_deref()));
             return listed.await.map_err(|_| (ErrorCode::UNKNOWN_SERVER_ERROR, None));
         }
-        Command::UndeleteTopic { id, replace } if !dry_run => {
-            undelete(requester, &id, replace).await?
-        }
-        Command::PurgeTopic(id) if !dry_run => purge(requester, &id).await?,
-        _ => return Err(invalid("This broker does not support the operation.")),
+        Command::UndeleteTopic { id, replace } => undelete(requester, &id, replace).await?,
+        Command::PurgeTopic(id) => purge(requester, &id).await?,
+        _ => return Err(unsupported()),
     }
     Ok("null".into())
 }
@@ -58,7 +54,7 @@ fn describe(context: &Context, image: &MetadataImage, topic: &TopicImage) -> Del
     let retention_ms = context.config().deleted_topic_retention.as_millis() as u64;
     let size =
         (0..).zip(&topic.partitions).map(|(index, it)| match it.leader == context.broker().id() {
-            true => Some(context.partitions().partition(topic.id, index)?.log().size()),
+            true => Some(context.partitions().partition(topic.id, index)?.reader().size()),
             false => image.is_live(it.leader).then_some(0),
         });
     let mut listed = DeletedTopic::default();
@@ -79,6 +75,8 @@ async fn undelete(requester: Requester<'_>, id: &str, replace: bool) -> Result<(
     if replaced.is_some() {
         check_deletion_enabled(context)?;
     }
+    let prepared = Box::pin(prepare_topic_undelete(context.broker(), topic.id, replaced)).await;
+    prepared.map_err(|error| (error.code(), Some(error.to_string().into())))?;
     let detail = replaced.map_or(id.into(), |other| format!("{id} replaces {other}"));
     let line = requester.begin("topic undelete", &topic.name).of(detail);
     send(context, Ask::UndeleteTopic { topic: topic.id, replaced }, line).await?;

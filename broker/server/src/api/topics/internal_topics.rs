@@ -4,8 +4,7 @@ use crate::context::Context;
 use crate::random::random_topic_id;
 use synod_node::calls::internal_topic;
 use synod_node::controller::request::CreateTopics;
-use synod_node::kv::KV_TOPIC;
-use synod_node::metadata::{AdminError, AdminErrorKind};
+use synod_node::metadata::{AdminError, AdminErrorKind, is_open_to_clients};
 use synod_wire::ErrorCode;
 
 /// Creates an internal topic that is missing, and waits until this broker can use it. What goes
@@ -21,10 +20,9 @@ pub(crate) async fn ensure(context: &Context, name: &'static str) {
     }
 }
 
-/// The store's log is not read, written, created, changed or deleted through Kafka's API: that
-/// would go around the rules of its own port, and could make fencing tokens begin again.
+/// Some internal topics are not read, written, created, changed or deleted through Kafka's API.
 pub(crate) fn check_open(topic: &str) -> Result<(), ErrorCode> {
-    if topic == KV_TOPIC { Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED) } else { Ok(()) }
+    if is_open_to_clients(topic) { Ok(()) } else { Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED) }
 }
 
 /// Whether Metadata for all topics names this one. librdkafka and kafkajs match a subscription

@@ -11,6 +11,7 @@ use synod_node::transactions::{self, TRANSACTIONS_TOPIC};
 use synod_node::{deduplication, queues, schedule};
 
 use crate::broker::Broker;
+use crate::clock::DELAY_SWITCH;
 
 /// The replicated services, each of which stores its state in an internal topic.
 pub(super) fn kinds(broker: &Broker) -> Vec<Kind> {
@@ -34,6 +35,7 @@ pub(super) fn kinds(broker: &Broker) -> Vec<Kind> {
         Kind::new(OFFSETS_TOPIC, coordinate),
         Kind::new(TRANSACTIONS_TOPIC, coordinate_transactions),
         Kind::new(KV_TOPIC, serve_keys).with_standbys(),
+        synod_registry::kind(broker.registry_hub().clone(), broker.state_budgets().schemas.clone()),
     ]
 }
 
@@ -41,9 +43,14 @@ pub(super) fn kinds(broker: &Broker) -> Vec<Kind> {
 pub(super) fn attached(broker: &Broker) -> Vec<AttachedKind> {
     let budgets = broker.state_budgets();
     vec![
-        queues::kind(broker.id(), broker.statics().clone(), budgets.queues.clone()),
+        queues::kind(
+            broker.id(),
+            broker.statics().clone(),
+            budgets.queues.clone(),
+            queues::PAGE_SIZE,
+        ),
         deduplication::kind(budgets.queues.clone()),
-        schedule::kind(budgets.schedules.clone()),
+        schedule::kind(budgets.schedules.clone(), DELAY_SWITCH.get()),
         synod_mirror::kind(broker.mirrors().clone()),
     ]
 }

@@ -2,6 +2,9 @@
 //! topic, while consumers read old records. At the end a new cluster is restored from a backup.
 
 mod restore;
+#[cfg(test)]
+mod shared_store;
+pub(crate) mod slow_upload;
 pub(crate) mod store;
 #[cfg(test)]
 mod tests;
@@ -44,6 +47,8 @@ pub(crate) struct Archive {
     random: Random,
     fault_percent: u64,
     outage: Range<Micros>,
+    /// The time between storing an object of a partition and responding.
+    upload_response_delay: Micros,
     /// When the topics become tiered.
     tiering: Micros,
     backup_count: u64,
@@ -59,6 +64,7 @@ impl Archive {
         Archive {
             fault_percent: random.pick(&[0, 1, 3, 10]),
             outage: outage..outage + random.below(2 * SECOND),
+            upload_response_delay: 0,
             tiering: random.pick(&[0, 0, 2 * SECOND, Micros::MAX]),
             backup_count: 0,
             read: None,
@@ -112,7 +118,7 @@ impl World {
     fn next_backup_command(&mut self) -> Option<BackupCommand> {
         let (image, random) = (self.controller.image(), &mut self.archive.random);
         let (backups, is_idle) = (&image.catalog().backups, image.catalog().state.job.is_none());
-        if self.healed_at.is_some() && !backups.is_empty() {
+        if self.healed_at.is_some() && image.catalog().complete_backups().next().is_some() {
             return None;
         }
         let any = backups.get(random.index(backups.len().max(1))).map(|it| it.info.name.clone());
@@ -132,6 +138,7 @@ impl World {
                     backup: any?,
                     topic: topic.into(),
                     name: RESTORED_TOPIC.into(),
+                    skip_corrupt: false,
                 }
             }
             22 if self.healed_at.is_none() => BackupCommand::CancelArchiveJob,
@@ -171,7 +178,8 @@ impl World {
             return Ok(());
         }
         let (catalog, read) = (image.catalog(), self.archive.read);
-        let is_idle = catalog.state.job.is_none() && !catalog.backups.is_empty() && read.is_none();
+        let has_backup = catalog.complete_backups().next().is_some();
+        let is_idle = catalog.state.job.is_none() && has_backup && read.is_none();
         demand(NAME, is_idle, || format!("{catalog:?}, {read:?}"))?;
         for topic in image.topics().filter(|it| is_tiered(it)) {
             for (key, it) in (0..).map(|it| topic.id.partition(it)).zip(&topic.partitions) {

@@ -29,9 +29,9 @@ impl World {
         }
         self.invariants.check_archive(&image)?;
         if let Some(topic) = image.topic(RESTORED_TOPIC)
-            && let Some(saved) = self.invariants.archive.restoring.get(&topic.id)
+            && let Some((saved, is_complete)) = self.invariants.archive.restoring.get(&topic.id)
         {
-            self.check_restored(self, topic.id, saved)?;
+            self.check_restored(self, topic.id, saved, *is_complete)?;
         }
         let backup = &backups[self.archive.random.index(backups.len())];
         let contents = self.invariants.archive.objects.contents(backup)?;
@@ -44,7 +44,10 @@ impl World {
             (&self.invariants.archive.objects.all, &new.invariants.archive.objects.all);
         let changed = before.iter().find(|it| after.get(it.0) != Some(it.1));
         demand(NAME, changed.is_none(), || format!("the new cluster has changed {changed:?}"))?;
-        contents.topics.iter().try_for_each(|it| self.check_restored(&new, it.id, it))
+        contents
+            .topics
+            .iter()
+            .try_for_each(|it| self.check_restored(&new, it.id, it, contents.lacks.is_empty()))
     }
 
     fn restore_cluster(&mut self, backup: &str) -> Result<World, Violation> {
@@ -90,7 +93,13 @@ impl World {
     }
 
     /// Compares a topic in a cluster with what this one had at the cut.
-    fn check_restored(&self, cluster: &World, id: TopicId, saved: &SavedTopic) -> Checked {
+    fn check_restored(
+        &self,
+        cluster: &World,
+        id: TopicId,
+        saved: &SavedTopic,
+        is_complete: bool,
+    ) -> Checked {
         let mut logs = BTreeMap::<PartitionKey, Bytes>::new();
         for (index, partition) in (0..).zip(&saved.partitions) {
             let (key, position) = (id.partition(index), &partition.position);
@@ -109,7 +118,7 @@ impl World {
             logs.insert(key, bytes);
         }
         match &*saved.name {
-            DATA_TOPIC => s11_transactions::check_end(
+            DATA_TOPIC if is_complete => s11_transactions::check_end(
                 &Vec::from_iter(logs),
                 &[],
                 &self.transactions.to_commit,

@@ -20,6 +20,8 @@ use crate::world::{Event, World};
 enum Operation {
     /// `None` deletes the object.
     Write(Option<Bytes>, Option<Reply<()>>),
+    /// A write that has taken effect, and whose response is late.
+    Respond(Reply<()>),
     Get(Reply<Option<Bytes>>),
     List(Reply<Vec<String>>),
 }
@@ -120,9 +122,19 @@ impl World {
                     self.now,
                     format_args!("store: {name} = {:?}", content.as_ref().map(Bytes::len)),
                 );
-                objects.write(name, content)?;
-                reply.into_iter().for_each(|it| it.send(()));
+                let is_upload = content.is_some() && name.contains("/topics/");
+                let delay = self.archive.upload_response_delay;
+                objects.write(name.clone(), content)?;
+                match reply {
+                    Some(reply) if is_upload && delay > 0 => {
+                        let late = Request { broker, name, operation: Operation::Respond(reply) };
+                        self.agenda.add(self.now + delay, Event::Store(Box::new(late)));
+                    }
+                    Some(reply) => reply.send(()),
+                    None => {}
+                }
             }
+            Operation::Respond(reply) => reply.send(()),
             Operation::Get(reply) => reply.send(objects.all.get(&name).map(|it| match is_wrong {
                 true if random.chance(50) => it.slice(..random.index(it.len())),
                 true => {

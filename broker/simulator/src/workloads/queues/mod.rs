@@ -17,7 +17,8 @@ use synod_node::controller::request::{
 use synod_node::metadata::{JOB_LEVEL, MetadataImage, QUEUE_LEVEL};
 use synod_wire::jobs::UNLIMITED_DELIVERIES;
 
-use self::receiver::{MESSAGES, MESSAGES_KEY, Receiver};
+pub(crate) use self::receiver::MESSAGES;
+use self::receiver::{MESSAGES_KEY, Receiver};
 pub(crate) use self::scripted::fetch_from_deposed_leader;
 use self::worker::Worker;
 use crate::agenda::{MS, Micros};

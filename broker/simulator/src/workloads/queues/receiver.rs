@@ -26,7 +26,7 @@ pub(super) const MESSAGES_KEY: PartitionKey =
     PartitionKey { topic: *b"queue's messages", partition: 0 };
 
 /// The name of the topic and of the group.
-pub(super) const MESSAGES: &str = "messages";
+pub(crate) const MESSAGES: &str = "messages";
 
 #[derive(Debug)]
 enum Response {
@@ -84,8 +84,13 @@ impl World {
         } else {
             let random = &mut self.queues.random;
             let (id, lock_ms) = (1 + random.below(1 << 60), Some(random.pick(&[0, 100, 1500])));
-            let new =
-                queues::Receiver { id, is_repeated: false, lock_ms, new_key: ReceiptKey([id; 2]) };
+            let new = queues::Receiver {
+                id,
+                is_repeated: false,
+                lock_ms,
+                new_key: ReceiptKey([id; 2]),
+                takes_runs: false,
+            };
             let receiver = client.unanswered.unwrap_or(new);
             client.unanswered = Some(queues::Receiver { is_repeated: true, ..receiver });
             let call = Receive {

@@ -9,12 +9,15 @@ import org.apache.kafka.streams.kstream.KStream;
  * topic "numbers" is answered in "sums" with how many there were, itself, and their sum.
  */
 public final class Sums {
-    /** Takes the brokers, a directory for its state, and its session timeout. */
+    /** Takes the brokers, a directory for its state, and settings as KEY=VALUE. */
     public static void main(String[] args) {
         Properties config = new Properties();
         config.put("bootstrap.servers", args[0]);
         config.put("state.dir", args[1]);
-        config.put("session.timeout.ms", args[2]);
+        for (int index = 2; index < args.length; index++) {
+            String[] setting = args[index].split("=", 2);
+            config.put(setting[0], setting[1]);
+        }
         config.put("application.id", "sums");
         // Who comes back under this name takes over at once.
         config.put("group.instance.id", "sums");

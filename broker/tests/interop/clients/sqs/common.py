@@ -11,7 +11,10 @@ import boto3
 from botocore.exceptions import ClientError
 
 ENDPOINTS = os.environ["SQS_ENDPOINTS"].split(",")
-ALL = {"MessageSystemAttributeNames": ["All"], "MessageAttributeNames": ["All"]}
+# Versions with the query protocol have only the older name of this parameter.
+IS_QUERY = boto3.__version__.startswith("1.26.")
+SYSTEM_NAMES = "AttributeNames" if IS_QUERY else "MessageSystemAttributeNames"
+ALL = {SYSTEM_NAMES: ["All"], "MessageAttributeNames": ["All"]}
 
 
 class AnyBroker:

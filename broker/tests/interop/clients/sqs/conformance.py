@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPConnection
 from urllib.parse import urlsplit
 
+import boto3
 from common import ALL, ENDPOINTS, AnyBroker, Case, synod
 
 sqs = AnyBroker()
@@ -75,6 +76,23 @@ class Queues(Case):
         with self.fails("NonExistentQueue"):
             sqs.get_queue_url(QueueName="missing")
 
+    def test_queue_has_up_to_fifty_tags(self):
+        queue, tags = Queue("tagged"), {f"{n:0128}": "<" * 256 for n in range(50)}
+        queue.tag_queue(Tags=tags)
+        for _ in ENDPOINTS:
+            self.becomes(lambda: queue.list_queue_tags().get("Tags"), tags)
+        with self.fails("InvalidParameterValue"):
+            queue.tag_queue(Tags={"one": "more"})
+
+    def test_dead_letter_queue_chooses_its_sources(self):
+        arn = Queue("allowed").attributes()["QueueArn"]
+        policy = {"redrivePermission": "byQueue", "sourceQueueArns": [arn]}
+        dead = Queue("selective", RedriveAllowPolicy=json.dumps(policy))
+        self.assertEqual(json.loads(dead.attributes()["RedriveAllowPolicy"]), policy)
+        Queue("allowed").set_queue_attributes(Attributes={"RedrivePolicy": dead.policy(1)})
+        with self.fails("InvalidParameterValue"):
+            Queue("excluded", RedrivePolicy=dead.policy(1))
+
     def test_queues_are_listed_in_pages(self):
         for name in "abc":
             Queue(f"page-{name}").attributes()
@@ -121,6 +139,25 @@ class Queues(Case):
         synod("queue redrive failing")
         self.assertEqual(bodies(queue.take()), [body])
         self.assertTrue(dead.is_empty())
+
+    @unittest.skipUnless(hasattr(sqs, "start_message_move_task"), "this boto3 has no such tasks")
+    def test_move_task_returns_dead_letters(self):
+        dead = Queue("moved-dead")
+        queue = Queue("moved", RedrivePolicy=dead.policy(1))
+        queue.send("job")
+        queue.hide(queue.take()[0], 0)
+        self.becomes(dead.counts, [1, 0, 0])
+        source = {"SourceArn": dead.attributes()["QueueArn"]}
+        handle = sqs.start_message_move_task(**source, MaxNumberOfMessagesPerSecond=9)["TaskHandle"]
+        self.assertEqual(queue.take()[0]["Attributes"]["ApproximateReceiveCount"], "1")
+
+        def progress():
+            tasks = sqs.list_message_move_tasks(**source).get("Results", [])
+            return [(it["Status"], it["ApproximateNumberOfMessagesMoved"]) for it in tasks]
+
+        self.becomes(progress, [("COMPLETED", 1)])
+        with self.fails("ResourceNotFoundException"):
+            sqs.cancel_message_move_task(TaskHandle=handle)
 
     def test_kafka_clients_share_the_queue(self):
         queue = Queue("shared")
@@ -203,18 +240,79 @@ class Messages(Case):
         for field in ["MessageId", "SequenceNumber"]:
             self.assertEqual(sent[0][field], sent[3][field])
         first = queue.take(10, ReceiveRequestAttemptId="attempt")
-        self.assertEqual(bodies(first), ["a1", "b1"])
-        self.assertEqual(bodies(queue.take(10, ReceiveRequestAttemptId="attempt")), ["a1", "b1"])
-        self.assertTrue(queue.is_empty())
+        self.assertEqual(bodies(first), ["a1", "a2", "b1"])
+        self.assertEqual(bodies(queue.take(10, ReceiveRequestAttemptId="attempt")), bodies(first))
+        queue.hide(first[1], 0)
+        self.assertTrue(queue.is_empty(), "its predecessor is still in flight")
         queue.hide(first[0], 0)
         with self.fails("InvalidParameterValue"):
             queue.delete(first[0])
         for expected in ["a1", "a2"]:
-            [message] = queue.take(10)
+            [message] = queue.take()
             self.assertEqual(message["Body"], expected)
             queue.delete(message)
         queue.send("a1", MessageGroupId="other")
         self.assertTrue(queue.is_empty())
+
+    def test_fifo_order_and_deduplication_outlast_a_change_of_the_delay(self):
+        queue = Queue("late.fifo", ContentBasedDeduplication="true", DelaySeconds="900")
+        queue.send("1", MessageGroupId="a")
+        self.becomes(queue.counts, [0, 0, 1])
+        self.assertTrue(queue.is_empty())
+        queue.set_queue_attributes(Attributes={"DelaySeconds": "0"})
+        for body in "21":
+            queue.send(body, MessageGroupId="a")
+        self.assertEqual(bodies(queue.take(10)), ["1", "2"])
+
+    def test_fifo_dead_letter_can_be_sent_back(self):
+        dead = Queue("letters.fifo")
+        queue = Queue("source.fifo", RedrivePolicy=dead.policy(1))
+        sent = queue.send("job", MessageGroupId="a", MessageDeduplicationId="one")
+        queue.hide(queue.take()[0], 0)
+        found = dead.take()[0]["Attributes"]
+        self.assertEqual(found["MessageDeduplicationId"], sent["MessageId"])
+        ids = {it: found[it] for it in ["MessageGroupId", "MessageDeduplicationId"]}
+        queue.send("job", **ids)
+        self.assertEqual(bodies(queue.take()), ["job"])
+
+    def test_older_handle_deletes_a_message_which_then_is_no_dead_letter(self):
+        dead = Queue("unused")
+        queue = Queue("slow", RedrivePolicy=dead.policy(2))
+        queue.send("job")
+        [first] = queue.take(VisibilityTimeout=0)
+        queue.take(VisibilityTimeout=1)
+        self.becomes(lambda: queue.counts()[1], 0)
+        queue.delete(first)
+        self.assertTrue(queue.is_empty())
+        queue.send("failing")
+        for _ in range(2):
+            queue.hide(queue.take()[0], 0)
+        self.assertEqual(bodies(dead.take(10)), ["failing"])
+
+    def test_dead_letter_keeps_its_receive_count_and_the_trace_of_its_request(self):
+        dead = Queue("traces")
+        queue = Queue("traced", RedrivePolicy=dead.policy(2))
+        client = boto3.client("sqs", endpoint_url=ENDPOINTS[0])
+        client.meta.events.register(
+            "before-sign", lambda request, **_: request.headers.add_header("X-Amzn-Trace-Id", "R=1")
+        )
+        client.send_message(QueueUrl=queue.url, MessageBody="job")
+        for _ in range(2):
+            queue.take(VisibilityTimeout=0)
+        self.assertTrue(queue.is_empty())
+        found = dead.take()[0]["Attributes"]
+        self.assertEqual((found["ApproximateReceiveCount"], found["AWSTraceHeader"]), ("3", "R=1"))
+
+    def test_failing_message_does_not_starve_the_others(self):
+        queue = Queue("poisoned")
+        queue.send_message_batch(Entries=entries("MessageBody", ["bad", *"12345678"]))
+        seen = []
+        for _ in range(20):
+            [message] = queue.take()
+            seen.append(message["Body"])
+            queue.hide(message, 0) if message["Body"] == "bad" else queue.delete(message)
+        self.assertEqual([it for it in seen if it != "bad"], list("12345678"))
+        self.assertIn("bad", seen[1 : seen.index("8")])
 
     def test_poll_of_a_closed_connection_takes_no_message(self):
         queue, endpoint = Queue("abandoned", VisibilityTimeout="3600"), urlsplit(ENDPOINTS[0])
@@ -236,6 +334,8 @@ class BadInput(Case):
         def batch(values):
             return queue.send_message_batch(Entries=entries("MessageBody", values))
 
+        incomplete = {"Id": "0", "MessageBody": "x", "MessageDeduplicationId": "a"}
+        whole = incomplete | {"Id": "1", "MessageGroupId": "a"}
         for code, call in [
             ("InvalidParameterValue", lambda: Queue("a/b")),
             ("InvalidParameterValue", lambda: Queue("__consumer_offsets")),
@@ -243,6 +343,7 @@ class BadInput(Case):
             ("InvalidAttributeName", lambda: Queue("new", Colour="red")),
             ("InvalidAttributeValue", lambda: Queue("new", VisibilityTimeout="43201")),
             ("UnsupportedOperation", lambda: Queue("new", KmsMasterKeyId="key")),
+            ("UnsupportedOperation", lambda: Queue("new", SqsManagedSseEnabled="true")),
             ("UnsupportedOperation", lambda: queue.remove_permission(Label="label")),
             ("InvalidParameterValue", lambda: queue.send("x" * (2**20 + 1))),
             ("InvalidParameterValue", lambda: queue.send("x" * 2**23)),
@@ -251,6 +352,7 @@ class BadInput(Case):
             ("InvalidParameterValue", lambda: queue.take(VisibilityTimeout=-1)),
             ("MissingParameter", lambda: fifo.send("x")),
             ("InvalidParameterValue", lambda: fifo.send("x", MessageGroupId="a")),
+            ("MissingParameter", lambda: fifo.send_message_batch(Entries=[whole, incomplete])),
             ("EmptyBatchRequest", lambda: batch([])),
             ("TooManyEntriesInBatchRequest", lambda: batch(["x"] * 11)),
             ("BatchRequestTooLong", lambda: batch(["x" * 600_000] * 2)),
@@ -264,7 +366,10 @@ class BadInput(Case):
         target = {"X-Amz-Target": "AmazonSQS.ListQueues"}
         connection = HTTPConnection(urlsplit(ENDPOINTS[0]).netloc)
         for headers, body, status, text in [
-            ({}, b"Action=ListQueues", 400, "only the JSON protocol"),
+            ({}, b"", 400, "<Code>MissingAction</Code>"),
+            ({}, b"Action=Other", 400, "<Code>InvalidAction</Code>"),
+            ({"Origin": "http://page.test"}, b"Action=ListQueues", 403, "MissingAuthentication"),
+            (target, b'{"MaxResults": 0}', 400, "#InvalidParameterValueException"),
             (target, b"{", 400, "SerializationException"),
             (target, b"[" * 100_000, 400, "SerializationException"),
             (target, "{}".encode("utf-16"), 400, "SerializationException"),
@@ -275,6 +380,10 @@ class BadInput(Case):
             response = connection.getresponse()
             self.assertIn(text, response.read().decode())
             self.assertEqual(response.status, status)
+        for path, status in [("/?Action=ListQueues", 403), ("/readyz", 200)]:
+            connection.request("GET", path)
+            response = connection.getresponse()
+            self.assertEqual(response.status, status, response.read())
         connection.close()
 
 

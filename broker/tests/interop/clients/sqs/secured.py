@@ -8,7 +8,7 @@ from unittest.mock import patch
 
 from botocore import UNSIGNED
 from botocore.config import Config
-from common import AnyBroker, Case, synod
+from common import IS_QUERY, AnyBroker, Case, synod
 
 
 def client(key):
@@ -35,11 +35,13 @@ class Security(Case):
             client(key | {"secret": "wrong"}).list_queues()
         earlier = datetime.datetime.now(datetime.UTC) - datetime.timedelta(minutes=16)
         clock = patch("botocore.auth.get_current_datetime", lambda: earlier)
+        if IS_QUERY:
+            clock = patch("botocore.auth.datetime", **{"datetime.utcnow.return_value": earlier})
         with clock, self.fails("SignatureDoesNotMatch"):
             client(key).list_queues()
 
         def change_body(request, **_):
-            request.body = request.body.replace(b"one", b"two")
+            request.body = request.body.replace(*(["one", "two"] if IS_QUERY else [b"one", b"two"]))
 
         changed = client(key)
         changed.meta.events.register("before-send", change_body)
@@ -71,6 +73,12 @@ class Security(Case):
             with self.subTest(line=call.__code__.co_firstlineno), self.fails("AccessDenied"):
                 call()
         reader.delete_message(**receipt)
+
+    def test_encryption_is_accepted_because_the_operator_declares_it(self):
+        wanted = {"SqsManagedSseEnabled": "true"}
+        url = admin.create_queue(QueueName="encrypted", Attributes=wanted)["QueueUrl"]
+        found = admin.get_queue_attributes(QueueUrl=url, AttributeNames=list(wanted))
+        self.assertEqual(found["Attributes"], wanted)
 
     def test_quota_slows_its_user_down(self):
         url = admin.create_queue(QueueName="limited")["QueueUrl"]

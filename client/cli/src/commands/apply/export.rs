@@ -61,19 +61,23 @@ async fn add_topics(admin: &Admin, file: &mut Value) -> Result<(), Failure> {
 }
 
 async fn add_queues(admin: &Admin, file: &mut Value) -> Result<(), Failure> {
-    for group in admin.groups().await?.into_iter().filter(|it| it.protocol_type == "share") {
+    let definitions = admin.queue_definitions(None).await?;
+    let groups = admin.groups().await?.into_iter().filter(|it| it.protocol_type == "share");
+    for name in BTreeSet::from_iter(groups.map(|it| it.id).chain(definitions.keys().cloned())) {
         let (configs, offsets) =
-            (own_configs(admin, &group.id).await?, admin.share_group_offsets(&group.id).await?);
-        let topics = BTreeSet::from_iter(offsets.keys().map(|it| &*it.topic));
+            (own_configs(admin, &name).await?, admin.share_group_offsets(&name).await?);
+        let defined =
+            definitions.get(&name).into_iter().flat_map(|it| it.job_topics().map(String::as_str));
+        let topics = BTreeSet::from_iter(offsets.keys().map(|it| &*it.topic).chain(defined));
         if topics.is_empty() {
-            complain(&format!("warning: queue {} is omitted, because it has no topic", group.id));
+            complain(&format!("warning: queue {name} is omitted, because it has no topic"));
             continue;
         }
         let mut entry = json!({"topic": topics, "config": configs});
         if !configs.contains_key(DEAD_LETTER_TOPIC) {
             entry["no-dead-letters"] = true.into();
         }
-        file["queue"][group.id] = entry;
+        file["queue"][name] = entry;
     }
     Ok(())
 }

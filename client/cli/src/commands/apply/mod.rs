@@ -4,6 +4,7 @@ mod export;
 mod plan;
 mod sections;
 
+use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Args;
@@ -25,6 +26,8 @@ Example file:
   config.retention.ms = '7d'
   [queue.jobs]
   max-deliveries = 3
+  [schema.orders-value]
+  file = 'order.avsc'
   [[acl]]
   allow = 'alice'
   producer = true
@@ -33,7 +36,7 @@ Example file:
   for-user = 'alice'
   producer_byte_rate = '10MB'
 
-Topics and queues are never deleted.")]
+Topics, queues and schemas are never deleted.")]
 pub struct ApplyCommand {
     /// TOML file, or - for standard input
     #[arg(required_unless_present = "export", value_hint = clap::ValueHint::FilePath)]
@@ -64,11 +67,12 @@ impl ApplyCommand {
 async fn run(args: ApplyCommand) -> Result<(), Failure> {
     let Some(path) = &args.file else { return export::run(&args.admin).await };
     check_confirmation(path, !args.dry_run && !args.yes)?;
-    let (topics, text) = read(path, &["queue", "acl", "quota"])?;
-    let sections =
-        Sections::parse(&text).map_err(|why| Failure::usage(format!("{path}: {why}")))?;
+    let (topics, text) = read(path, &["queue", "schema", "acl", "quota"])?;
+    let directory = Path::new(path).parent().unwrap_or(Path::new(""));
+    let sections = Sections::parse(&text, directory)
+        .map_err(|why| Failure::usage(format!("{path}: {why}")))?;
     // With --prune, the empty output of a failed generator would delete all ACLs.
-    if topics.len() + sections.queues.len() + sections.acls.len() + sections.quotas.len() == 0 {
+    if topics.is_empty() && sections.is_empty() {
         return Err(Failure::usage(format!("{path}: the file declares nothing")));
     }
     let admin = args.admin.admin().await?;
@@ -77,9 +81,7 @@ async fn run(args: ApplyCommand) -> Result<(), Failure> {
         print(&plan.to_string())?;
     }
     if plan.errors().is_empty() && plan.change_count() > 0 && !args.dry_run {
-        if !args.yes && !prompt::is_agreed("Make these changes?")? {
-            return Err(Failure::failed("nothing was changed"));
-        }
+        prompt::confirm(args.yes, "Make these changes?")?;
         plan.apply(&admin).await;
     }
     args.admin.show(&plan, |it| print(if it.applied { "applied\n" } else { "" }))?;

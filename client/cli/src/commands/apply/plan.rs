@@ -12,18 +12,16 @@ use synod_wire::security::{Acl, Escaped, Permission};
 
 use super::sections::Sections;
 use crate::commands::group::config;
-use crate::commands::queue::configure::{
-    self, DEAD_LETTER_COPY, DEAD_LETTER_ENABLE, DEAD_LETTER_TOPIC, NewQueue, OFFSET_RESET,
-};
+use crate::commands::queue::configure::{self, DEAD_LETTER_ENABLE, DEAD_LETTER_TOPIC, NewQueue};
+use crate::commands::queue::needs;
+use crate::commands::schema::declared::SubjectChange;
 use crate::commands::topic::alter::resize;
 use crate::commands::topic::apply as topics;
 use crate::commands::topic::apply::file::WantedTopic;
 use crate::commands::topic::apply::plan::{Action, Step};
+use crate::commands::topic::apply::values::is_same_value;
 use crate::reassignment::{assignment, reassign};
 use crate::terminal::output::{Failure, complain};
-
-/// `queue create` sets these, so a queue keeps them if the file omits them.
-const KEPT: [&str; 4] = [OFFSET_RESET, "share.acquire.mode", DEAD_LETTER_TOPIC, DEAD_LETTER_COPY];
 
 #[derive(Default, Serialize)]
 pub(super) struct Plan {
@@ -46,6 +44,7 @@ struct Change {
 enum Work {
     Replicas(String, i16),
     Queue(NewQueue),
+    Subject(Box<SubjectChange>),
     Quota(QuotaEntity, String, Option<f64>),
     AddAcls(Vec<Acl>),
     DeleteAcls(Vec<Acl>),
@@ -63,6 +62,11 @@ impl Plan {
             plan.add_queue(admin, queue, &mut wanted).await?;
         }
         plan.add_topics(admin, wanted).await?;
+        for subject in sections.subjects {
+            let change = subject.compare(admin).await?;
+            let error = change.check(admin).await.err();
+            plan.add(change.diff(), Work::Subject(Box::new(change)), error);
+        }
         if prunes || !sections.quotas.is_empty() {
             plan.add_quotas(admin, sections.quotas, prunes).await?;
         }
@@ -125,11 +129,14 @@ impl Plan {
             configure::own_configs(admin, &queue.group).await?,
             admin.share_group_offsets(&queue.group).await?,
         );
-        if offsets.is_empty() {
+        let definition = configure::definition(admin, &queue.group).await?;
+        let is_new = offsets.is_empty() && definition.is_none();
+        queue.choose_topics(definition.as_ref());
+        if is_new {
             configure::add_defaults(admin, &mut queue).await?;
         }
         let NewQueue { group, topics, changes, .. } = &mut queue;
-        for name in own.keys().filter(|it| !KEPT.contains(&it.as_str())) {
+        for name in own.keys().filter(|it| !needs::keeps_config(group, &own, it)) {
             changes.entry(name.clone()).or_default();
         }
         // Otherwise declaring one of the queue's own topics would reset what the queue needs.
@@ -148,10 +155,12 @@ impl Plan {
                     .map(|it| (TARGET.into(), it.clone())),
             );
         }
-        changes.retain(|name, to| own.get(name) != to.as_ref());
+        changes.retain(|name, to| match (own.get(name), to.as_ref()) {
+            (Some(from), Some(to)) => !is_same_value(name, from, to),
+            (from, to) => from != to,
+        });
         topics.retain(|name| offsets.keys().all(|it| *it.topic != **name));
-        let mut diff =
-            vec![format!("{} queue {group}", if offsets.is_empty() { '+' } else { '~' })];
+        let mut diff = vec![format!("{} queue {group}", if is_new { '+' } else { '~' })];
         diff.extend(topics.iter().map(|it| format!("    + topic {it}")));
         diff.extend(
             changes
@@ -159,7 +168,10 @@ impl Plan {
                 .map(|(name, to)| format!("    {}", line(name, own.get(name), to.as_ref()))),
         );
         if diff.len() > 1 {
-            let error = config::alter(admin, group, changes, true).await.err();
+            let error = match admin.has_queue_commands().await? {
+                true => queue.submit(admin, true).await.err(),
+                false => config::alter(admin, group, changes, true).await.err(),
+            };
             self.add(diff, Work::Queue(queue), error);
         }
         Ok(())
@@ -239,6 +251,7 @@ impl Work {
                 complain(&format!("reassigning {topic}; see synod cluster reassignments"));
             }
             Self::Queue(queue) => configure::set_up(admin, queue).await?,
+            Self::Subject(change) => change.apply(admin).await?,
             Self::Quota(entity, key, value) => admin.alter_quotas(entity, &[(key, *value)]).await?,
             Self::AddAcls(acls) => admin.create_acls(acls).await?,
             Self::DeleteAcls(acls) => admin.delete_acls(acls).await?,
@@ -249,7 +262,8 @@ impl Work {
 
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.topics.iter().filter(|it| it.action != Action::Keep).try_for_each(|it| it.fmt(f))?;
+        let is_shown = |step: &&Step| step.action != Action::Keep || !step.kept.is_empty();
+        self.topics.iter().filter(is_shown).try_for_each(|it| it.fmt(f))?;
         self.changes
             .iter()
             .flat_map(|it| &it.diff)

@@ -1,7 +1,8 @@
-//! The queues, ACLs and quotas of a file. Their keys are the flags of the commands that create
-//! them.
+//! The queues, schemas, ACLs and quotas of a file. Their keys are the flags of the commands that
+//! create them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use clap::{Args, FromArgMatches};
 use synod_client_core::admin::QuotaEntity;
@@ -9,6 +10,7 @@ use synod_wire::security::{Acl, Permission};
 use toml::{Table, Value};
 
 use crate::commands::queue::configure::{CreateArgs, NewQueue};
+use crate::commands::schema::declared::{self, DeclaredSubject};
 use crate::commands::{acl, diagnostics, quota};
 
 const QUEUE_KEYS: &str = "topic partitions ordering max-deliveries lock-duration backoff \
@@ -20,6 +22,7 @@ const QUOTA_KEYS: &str = "for-user each-user for-client each-client for-ip each-
 #[derive(Default)]
 pub(super) struct Sections {
     pub(super) queues: Vec<NewQueue>,
+    pub(super) subjects: Vec<DeclaredSubject>,
     pub(super) acls: BTreeSet<Acl>,
     pub(super) quotas: BTreeMap<(QuotaEntity, String), f64>,
 }
@@ -28,18 +31,29 @@ pub(super) struct Sections {
 #[serde(default)]
 struct File {
     queue: BTreeMap<String, Table>,
+    schema: BTreeMap<String, Table>,
     acl: Vec<Table>,
     quota: Vec<Table>,
 }
 
 impl Sections {
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
-        let file: File = toml::from_str(text)
-            .or(Err("write the sections as [queue.NAME], [[acl]] and [[quota]]"))?;
+    /// Paths in the text are relative to `directory`.
+    pub(super) fn parse(text: &str, directory: &Path) -> Result<Self, String> {
+        let file: File = toml::from_str(text).or(Err(
+            "write the sections as [queue.NAME], [schema.SUBJECT], [[acl]] and [[quota]]",
+        ))?;
         let mut all = Self::default();
         for (name, table) in file.queue {
             let args = arguments::<CreateArgs>(table, QUEUE_KEYS, vec![name.clone()]);
             all.queues.push(args.map_err(|why| format!("queue.{name}: {why}"))?.into());
+        }
+        for (name, table) in file.schema {
+            let subject = match table.contains_key("file") {
+                true => arguments::<DeclaredSubject>(table, declared::KEYS, vec![name.clone()]),
+                false => Err("the key file is missing; put a subject with dots in quotes".into()),
+            };
+            all.subjects
+                .push(subject.map_err(|why| format!("schema.{name}: {why}"))?.within(directory));
         }
         for (number, table) in (1..).zip(file.acl) {
             all.acls.extend(acls(table).map_err(|why| format!("acl {number}: {why}"))?);
@@ -48,6 +62,10 @@ impl Sections {
             all.add_quotas(table).map_err(|why| format!("quota {number}: {why}"))?;
         }
         Ok(all)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.queues.len() + self.subjects.len() + self.acls.len() + self.quotas.len() == 0
     }
 
     fn add_quotas(&mut self, mut table: Table) -> Result<(), String> {

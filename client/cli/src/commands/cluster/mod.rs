@@ -15,6 +15,7 @@ use super::reassignments::{self, MovesArgs};
 use crate::access::admin_args::AdminArgs;
 use crate::terminal::amounts::bytes;
 use crate::terminal::output::{Failure, print, print_table, shown};
+use crate::terminal::prompt::{self, Confirmable};
 use config::ClusterConfigArgs;
 use connections::ConnectionsArgs;
 use health::HealthArgs;
@@ -40,10 +41,10 @@ pub enum ClusterCommand {
     /// Allow replicas on a drained broker again
     Undrain(BrokerArgs),
     /// Replace a broker's lost data directory, so that its replicas are copied to an empty one
-    Replace(BrokerArgs),
+    Replace(Confirmable<BrokerArgs>),
     /// Drain a broker, wait until it is empty, and remove it from the cluster
     #[command(name = "decommission", alias = "remove")]
-    Remove(BrokerArgs),
+    Remove(Confirmable<BrokerArgs>),
     /// Move leadership off a broker, and keep its replicas assigned while it is offline
     Maintenance(MaintenanceArgs),
     /// Balance replicas, data and leaders across all brokers
@@ -51,7 +52,7 @@ pub enum ClusterCommand {
     /// Make a broker one of the three or five voters of the metadata quorum
     Voter(VoterArgs),
     /// Raise the cluster version to the newest that the brokers support; this prevents a rollback
-    Upgrade(OperateArgs),
+    Upgrade(Confirmable<OperateArgs>),
     /// Recover from the permanent loss of a majority, losing the records that only it had
     UnsafeRecover(RecoverArgs),
     /// Check that every broker responds and every partition is fully replicated
@@ -77,8 +78,8 @@ pub(crate) async fn run(command: ClusterCommand) -> Result<(), Failure> {
         ClusterCommand::Moves(args) => reassignments::list(args).await,
         ClusterCommand::Drain(args) => on_broker(args, Operation::Drain).await,
         ClusterCommand::Undrain(args) => on_broker(args, Operation::Undrain).await,
-        ClusterCommand::Replace(args) => on_broker(args, Operation::Replace).await,
-        ClusterCommand::Remove(args) => on_broker(args, Operation::Remove).await,
+        ClusterCommand::Replace(args) => release(args, Operation::Replace).await,
+        ClusterCommand::Remove(args) => release(args, Operation::Remove).await,
         ClusterCommand::Maintenance(args) if args.end => {
             on_broker(args.of, Operation::EndMaintenance).await
         }
@@ -87,12 +88,27 @@ pub(crate) async fn run(command: ClusterCommand) -> Result<(), Failure> {
             on_broker(args.of, |id| Operation::Vote(id, !args.never)).await
         }
         ClusterCommand::Rebalance(args) => operate::run(args, None, Operation::Rebalance).await,
-        ClusterCommand::Upgrade(args) => operate::run(args, None, Operation::Upgrade(None)).await,
+        ClusterCommand::Upgrade(Confirmable { yes, args }) => {
+            let consequence = "The brokers cannot be rolled back to an earlier release afterwards.";
+            prompt::confirm_on_terminal(yes || args.dry_run, consequence)?;
+            operate::run(args, None, Operation::Upgrade(None)).await
+        }
         ClusterCommand::UnsafeRecover(args) => recover::run(args).await,
         ClusterCommand::Health(args) => health::run(args).await,
         ClusterCommand::Config(args) => config::run(args).await,
         ClusterCommand::Connections(args) => connections::run(args).await,
     }
+}
+
+/// Runs an operation that excludes a broker's data directory forever.
+async fn release(
+    Confirmable { yes, args }: Confirmable<BrokerArgs>,
+    operation: fn(i32) -> Operation,
+) -> Result<(), Failure> {
+    let consequence =
+        format!("The current data directory of broker {} can never be used again.", args.broker);
+    prompt::confirm_on_terminal(yes || args.how.dry_run, &consequence)?;
+    on_broker(args, operation).await
 }
 
 #[derive(Serialize)]

@@ -70,10 +70,7 @@ impl RecoverArgs {
             remains.metadata.map(|(round, end)| json!({"round": round, "lost_from": end}));
         let report = json!({"metadata": metadata, "partitions": partitions.collect::<Vec<_>>()});
         self.admin.show(&report, |_| tell(remains))?;
-        if self.dry_run
-            || self.yes
-            || prompt::is_possible() && prompt::is_agreed("Lose this data permanently?")?
-        {
+        if prompt::confirm(self.yes || self.dry_run, "Lose this data permanently?").is_ok() {
             return Ok(!self.dry_run);
         }
         Err(Failure::failed("nothing was changed; pass --yes to confirm the data loss"))

@@ -1,17 +1,21 @@
 //! `synod doctor`
 
 pub(crate) mod args;
+mod clients;
 mod finding;
+#[doc(hidden)]
+pub mod findings;
 mod metrics;
 mod object_store;
 mod ports;
 mod probe;
+mod services;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use args::{DoctorArgs, USUAL_HTTP_PORT, http_of, http_port};
-use finding::{Finding, Status};
+use findings::{ClusterFindings, Finding, Status, client_findings};
 use futures_util::future::join_all;
 pub(crate) use metrics::scrape;
 use probe::{Examined, Reached};
@@ -97,12 +101,13 @@ async fn examine(
         Ok(survey) => survey,
         Err(error) => return findings.push(failed("controller", &error)),
     };
-    let (described, problems) = (&survey.cluster, survey.problems());
-    let has = |check| problems.iter().any(|problem| problem.check == check);
+    let described = &survey.cluster;
+    let ClusterFindings { causes, others, partitions, .. } =
+        ClusterFindings::of(admin, &survey).await;
+    let has = |check| causes.iter().any(|problem| problem.check == check);
     if let Some(id) = described.controller.filter(|_| !has("majority")) {
         findings.push(cluster_finding("controller", Status::Ok, format!("broker {id}")));
     }
-    findings.extend(shared_addresses(described));
     let registered = admin.registered_brokers().await.unwrap_or_default();
     let there: Vec<_> =
         described.brokers.iter().filter(|broker| !survey.is_gone(broker.id)).cloned().collect();
@@ -116,22 +121,20 @@ async fn examine(
         findings.append(&mut one.findings);
     }
     findings.push(versions(&there, &examined));
-    findings.extend(singles(&survey.topics).filter(|_| registered.len().max(there.len()) > 1));
-    findings.extend(pairs(&survey.topics));
+    findings.extend(others);
     if !has("majority") {
         findings.extend(object_store::examine(admin).await);
+        findings.extend(client_findings(admin).await);
     }
     if !["majority", "partitions", "replicas", "damage"].into_iter().any(has) {
-        let count: usize = survey.topics.iter().map(|topic| topic.partitions.len()).sum();
         findings.push(cluster_finding(
             "partitions",
             Status::Ok,
-            format!("{count} fully replicated"),
+            format!("{partitions} fully replicated"),
         ));
     }
     let gone: Vec<_> = registered.iter().filter(|it| survey.is_gone(it.id)).collect();
-    findings.extend(survey.warnings.into_iter().map(|it| finding_of(it, Status::Warning)));
-    put_causes_first(problems, findings);
+    put_causes_first(causes, findings);
     let gone = gone.into_iter().filter_map(|it| {
         Some(probe::cause(http, format!("broker {}", it.id), it.http.as_deref()?))
     });
@@ -139,10 +142,9 @@ async fn examine(
 }
 
 /// Puts what is wrong on top, once for each cause.
-fn put_causes_first(problems: Vec<Problem>, findings: &mut Vec<Finding>) {
+fn put_causes_first(mut causes: Vec<Finding>, findings: &mut Vec<Finding>) {
     // The look at each broker says more about its address.
-    let causes = problems.into_iter().filter(|problem| problem.check != "address");
-    let causes: Vec<Finding> = causes.map(|it| finding_of(it, Status::Problem)).collect();
+    causes.retain(|cause| cause.check != "address");
     if !causes.is_empty() {
         // Brokers that are not ready say the same again, but only they know of a stalled disk.
         let is_repeat = |it: &str| it.starts_with("impaired: ") && !it.contains("disk is stalled");
@@ -154,9 +156,9 @@ fn put_causes_first(problems: Vec<Problem>, findings: &mut Vec<Finding>) {
     findings.splice(0..0, causes);
 }
 
-fn finding_of(Problem { check, broker, detail }: Problem, status: Status) -> Finding {
+fn finding_of(Problem { check, broker, detail }: &Problem, status: Status) -> Finding {
     let subject = broker.map_or_else(|| "cluster".into(), |id| format!("broker {id}"));
-    Finding { check, subject, status, detail }
+    Finding { check, subject, status, detail: detail.clone() }
 }
 
 fn cluster_finding(check: &'static str, status: Status, detail: String) -> Finding {

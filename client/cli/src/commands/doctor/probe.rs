@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use synod_client_core::admin::{Admin, LogDir};
+use synod_client_core::admin::Admin;
 use synod_client_core::cluster::Broker;
 use synod_client_core::{ClientConfig, Connection, Error, Versions};
 use synod_wire::ErrorCode;
@@ -14,16 +14,11 @@ use tokio::time::Instant;
 
 use super::finding::{Finding, Status};
 use crate::access::http::Http;
-use crate::terminal::amounts::bytes;
 
 /// Clocks that differ by more are told of, and by more than the second are a problem: times of
 /// records, retention and lag in seconds are wrong by as much.
 const SKEW_WARNING_MS: i64 = 2_000;
 const SKEW_PROBLEM_MS: i64 = 10_000;
-
-/// Disks with less free are told of, and with less than the second are a problem; in percent.
-const FREE_WARNING: u64 = 15;
-const FREE_PROBLEM: u64 = 5;
 
 /// A broker that may open fewer files is told of.
 const FEW_OPEN_FILES: u64 = 16 << 10;
@@ -109,13 +104,6 @@ pub(super) async fn examine(
     match identify(&reached, broker.id, cluster_id).await {
         Ok(()) => note("address", Status::Ok, reached.detail()),
         Err(reason) => note("address", Status::Problem, format!("advertises {address}: {reason}")),
-    }
-    match admin.log_dirs(broker.id).await {
-        Ok(dirs) => dirs.iter().for_each(|dir| {
-            let (status, detail) = disk(dir);
-            note("disk", status, detail);
-        }),
-        Err(error) => note("disk", Status::Unknown, error.to_string()),
     }
     let http_address = Broker { port: http_port.into(), ..broker.clone() }.address();
     match http.get(&http_address, "/readyz").await {
@@ -204,21 +192,6 @@ fn hint(broker: &Broker, asked: &[Box<str>]) -> &'static str {
     }
 }
 
-fn disk(dir: &LogDir) -> (Status, String) {
-    let (Some(free), Some(total)) = (dir.usable_size, dir.total_size.filter(|&total| total > 0))
-    else {
-        return (Status::Unknown, format!("{}: the broker does not report free space", dir.path));
-    };
-    let percent = u128::from(free) * 100 / u128::from(total);
-    let status = match percent {
-        _ if percent < u128::from(FREE_PROBLEM) => Status::Problem,
-        _ if percent < u128::from(FREE_WARNING) => Status::Warning,
-        _ => Status::Ok,
-    };
-    let (free, total) = (bytes(Some(free)), bytes(Some(total)));
-    (status, format!("{}: {free} free of {total} ({percent} %)", dir.path))
-}
-
 fn clock(skew_ms: Option<(i64, i64)>) -> (Status, String) {
     let Some((least, most)) = skew_ms else {
         return (Status::Unknown, "the broker does not report its time".into());
@@ -250,23 +223,6 @@ fn open_files(page: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn low_disk_space_is_a_warning_and_very_low_is_a_problem() {
-        let dir = |free, total| LogDir {
-            path: "/d".into(),
-            total_size: total,
-            usable_size: free,
-            replicas: Vec::new(),
-        };
-        let status = |free, total| disk(&dir(free, total)).0;
-        assert_eq!(status(Some(15), Some(100)), Status::Ok);
-        assert_eq!(status(Some(14), Some(100)), Status::Warning);
-        assert_eq!(status(Some(4), Some(100)), Status::Problem);
-        assert_eq!(status(Some(u64::MAX), Some(u64::MAX)), Status::Ok);
-        assert_eq!(status(None, Some(100)), Status::Unknown);
-        assert_eq!(status(Some(0), Some(0)), Status::Unknown);
-    }
 
     #[test]
     fn clock_skew_is_reported_only_beyond_the_measurement_error() {

@@ -120,6 +120,9 @@ pub struct DeleteArgs {
     /// Group ids
     #[arg(required = true, add = complete::groups())]
     pub groups: Vec<String>,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub yes: bool,
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
 }
@@ -139,6 +142,9 @@ pub struct OffsetDeleteArgs {
         add = complete::topics()
     )]
     pub topics: Vec<String>,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub yes: bool,
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
 }

@@ -19,6 +19,7 @@ use crate::arguments::topic_names;
 use crate::reports::ResetOffset;
 use crate::terminal::each::{Outcome, for_each};
 use crate::terminal::output::{Failure, all_well, print, print_table, shown};
+use crate::terminal::prompt;
 use crate::terminal::watch;
 use args::{
     DeleteArgs, DescribeArgs, GroupCommand, ListArgs, OffsetDeleteArgs, ResetArgs, ResetTo,
@@ -309,6 +310,9 @@ pub(crate) async fn targets(
 
 async fn delete(args: DeleteArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
+    let consequence =
+        format!("This deletes {} with all committed offsets.", args.groups.join(", "));
+    prompt::confirm_on_terminal(args.yes, &consequence)?;
     for_each(args.admin.json, "group", &args.groups, |group| {
         let admin = &admin;
         async move { admin.delete_group(&group).await.map(|()| Outcome::Deleted) }
@@ -326,6 +330,9 @@ struct OffsetDeleted {
 async fn delete_offsets(args: OffsetDeleteArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
     let partitions: Vec<_> = named(&admin, &args.topics).await?.into_iter().collect();
+    let consequence =
+        format!("This deletes the offsets of group {} for {}.", args.group, args.topics.join(", "));
+    prompt::confirm_on_terminal(args.yes, &consequence)?;
     let results = admin.delete_group_offsets(&args.group, &partitions).await?;
     let deleted = results.into_iter().map(|(partition, result)| OffsetDeleted {
         topic: partition.topic.to_string(),

@@ -3,8 +3,6 @@
 //! Descendants are found by parent process id, because a separate process group could not read the
 //! terminal.
 
-use std::collections::BTreeMap;
-use std::fs;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -39,9 +37,9 @@ impl Family {
         }
     }
 
-    /// Returns whether any runs. Without `/proc` only the command is known.
+    /// Returns whether any runs. If the processes cannot be listed, only the command is known.
     fn refresh(&mut self) -> bool {
-        let Some(parents) = parents() else { return false };
+        let Some(parents) = synod_system::parents() else { return false };
         self.members.retain(|member| parents.contains_key(member));
         while let Some((child, _)) = parents
             .iter()
@@ -51,18 +49,4 @@ impl Family {
         }
         !self.members.is_empty()
     }
-}
-
-/// Of each process that runs.
-fn parents() -> Option<BTreeMap<i32, i32>> {
-    let process = |entry: fs::DirEntry| {
-        let id = entry.file_name().to_str()?.parse().ok()?;
-        let stat = fs::read(entry.path().join("stat")).ok()?;
-        // The name before the fields may hold anything.
-        let fields = str::from_utf8(stat.rsplit(|byte| *byte == b')').next()?).ok()?;
-        let mut fields = fields.split_whitespace();
-        fields.next().filter(|state| *state != "Z")?;
-        Some((id, fields.next()?.parse().ok()?))
-    };
-    Some(fs::read_dir("/proc").ok()?.flatten().filter_map(process).collect())
 }

@@ -24,6 +24,7 @@ use super::store::{Store, StoreArgs};
 use crate::reports::{KeyEntry, KeyListing};
 use crate::terminal::amounts::bytes;
 use crate::terminal::output::{Failure, escaped_json, print, print_table};
+use crate::terminal::prompt::{self, Confirmable};
 use crate::terminal::{embedded, stop};
 
 /// Bytes of standard input that are read for a value: more than any broker takes.
@@ -38,7 +39,7 @@ pub enum KvCommand {
     /// Set the value of a key
     Put(PutArgs),
     /// Delete a key, or all keys with a prefix
-    Delete(Keys),
+    Delete(Confirmable<Keys>),
     /// Print each change to a key, or to the keys with a prefix
     Watch(WatchArgs),
     /// List locks and elections with their holders and waiters
@@ -112,6 +113,9 @@ pub struct CompactArgs {
     /// Oldest revision to keep
     #[arg(value_parser = 1..)]
     revision: i64,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     store: StoreArgs,
 }
@@ -144,7 +148,9 @@ pub(crate) async fn run(command: KvCommand) -> Result<(), Failure> {
             watched = watch(args) => watched,
             () = stop::asked() => Ok(()),
         },
-        KvCommand::Compact(CompactArgs { revision, store }) => {
+        KvCommand::Compact(CompactArgs { revision, yes, store }) => {
+            let consequence = format!("This discards the history before revision {revision}.");
+            prompt::confirm_on_terminal(yes, &consequence)?;
             let request = CompactionRequest { revision };
             store.store().await?.write::<Done>(Rpc::Compact, &request).await?;
             store.admin.show(&json!({"compacted": revision}), |_| {
@@ -199,7 +205,10 @@ async fn put(args: PutArgs) -> Result<(), Failure> {
         .show(&json!({"revision": revision}), |_| print(&format!("revision {revision}\n")))
 }
 
-async fn delete(keys: Keys) -> Result<(), Failure> {
+async fn delete(Confirmable { yes, args: keys }: Confirmable<Keys>) -> Result<(), Failure> {
+    let selection = if keys.prefix { "all keys that start with" } else { "the key" };
+    let consequence = format!("This deletes {selection} '{}'.", keys.key.display());
+    prompt::confirm_on_terminal(yes, &consequence)?;
     let KeyRange { key, end: range_end } = keys.range();
     let request = DeleteRangeRequest { key, range_end, prev_kv: false };
     let DeleteRangeResponse { header, deleted, .. } =

@@ -15,6 +15,7 @@ use super::store::{Store, StoreArgs};
 use crate::arguments::units::parse_ttl;
 use crate::reports::DescribedLease;
 use crate::terminal::output::{Failure, print, print_table};
+use crate::terminal::prompt::{self, Confirmable};
 use crate::terminal::stop;
 
 /// What `synod lease` does.
@@ -26,7 +27,7 @@ pub enum LeaseCommand {
     /// Renew a lease until SIGINT or SIGTERM
     KeepAlive(KeepAliveArgs),
     /// Revoke a lease and delete its keys
-    Revoke(Named),
+    Revoke(Confirmable<Named>),
     /// Show a lease's remaining time and its keys
     Describe(Named),
     /// List the ids of all leases
@@ -76,7 +77,11 @@ pub(crate) async fn run(command: LeaseCommand) -> Result<(), Failure> {
             store.admin.show(&json!({"id": id, "ttl": ttl}), |_| print(&format!("{id}\n")))
         }
         LeaseCommand::KeepAlive(args) => keep_alive(args).await,
-        LeaseCommand::Revoke(Named { id, store }) => {
+        LeaseCommand::Revoke(Confirmable { yes, args: Named { id, store } }) => {
+            prompt::confirm_on_terminal(
+                yes,
+                "This deletes the lease's keys and releases its locks.",
+            )?;
             revoke(&mut store.store().await?, id).await?;
             let id = shown_id(id);
             store.admin.show(&json!({"id": id}), |_| print(&format!("revoked {id}\n")))

@@ -19,6 +19,7 @@ use synod_etcd::{Error, Rpc};
 use super::snapshot_file::{ReadError, Reader, Writer};
 use super::store::{Store, StoreArgs};
 use crate::terminal::output::{Failure, print};
+use crate::terminal::prompt;
 use crate::terminal::stop;
 
 /// How often a save begins again because its revision was compacted.
@@ -55,6 +56,9 @@ pub struct RestoreArgs {
     /// Discard the store's current keys and leases
     #[arg(long)]
     replace: bool,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     store: StoreArgs,
 }
@@ -154,6 +158,10 @@ async fn restore(args: RestoreArgs) -> Result<(), Failure> {
 
     let id = random()?.into_iter().take(8).fold(0, |id, byte| id << 8 | u64::from(byte)) | 1;
     let mut restore = Restore { store: args.store.store().await?, id };
+    prompt::confirm_on_terminal(
+        args.yes || !replace,
+        "This discards all current keys and leases.",
+    )?;
     let before = restore.send(Empty {}).await?;
     let Summary { revision, key_count, size, .. } = summary;
     let entry_count = key_count + summary.leases.len() as u64;

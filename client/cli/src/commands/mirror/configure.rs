@@ -11,7 +11,7 @@ use crate::access::admin_args::AdminArgs;
 use crate::access::connect::with_port;
 use crate::terminal::amounts::counted;
 use crate::terminal::output::{Failure, print};
-use crate::terminal::prompt::confirm;
+use crate::terminal::prompt::{confirm, confirm_on_terminal};
 
 /// What a mirror copies.
 #[derive(Debug, Args)]
@@ -207,6 +207,9 @@ pub(super) async fn delete(args: DeleteArgs) -> Result<(), Failure> {
     let count = mirror.topics.iter().filter(|it| it.state != MirrorState::Promoted).count();
     if args.delete_topics && count > 0 {
         confirm(args.yes, &format!("This deletes the copies of {}.", counted(count, "topic")))?;
+    } else if count == 0 {
+        let consequence = "Without this mirror, its source can no longer continue with --reverse.";
+        confirm_on_terminal(args.yes, consequence)?;
     }
     args.rest.run(MirrorOperation::Delete(args.delete_topics), "deleted").await
 }

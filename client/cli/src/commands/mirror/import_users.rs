@@ -15,6 +15,7 @@ use synod_wire::security::{Escaped, ScramCredential, ScramMechanism};
 use crate::access::admin_args::AdminArgs;
 use crate::terminal::amounts::counted;
 use crate::terminal::output::{Failure, print};
+use crate::terminal::prompt;
 
 const FILE_SIZE: u64 = 256 << 20;
 
@@ -31,6 +32,9 @@ pub struct ImportArgs {
     /// List the users, and change nothing
     #[arg(long)]
     dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     admin: AdminArgs,
 }
@@ -71,6 +75,9 @@ pub(super) async fn run(args: ImportArgs) -> Result<(), Failure> {
         parse(&bytes).map_err(|reason| Failure::usage(format!("{path}: {reason}")))?;
     let names: BTreeSet<_> = credentials.keys().map(|(name, _)| name.clone()).collect();
     if !args.dry_run {
+        let consequence =
+            format!("This replaces any passwords of {}.", counted(names.len(), "user"));
+        prompt::confirm_on_terminal(args.yes, &consequence)?;
         let users = credentials.into_iter().map(|((name, _), it)| (name, it)).collect();
         args.admin.admin().await?.import_users(users).await?;
     }

@@ -19,6 +19,7 @@ use crate::access::admin_args::AdminArgs;
 use crate::records::json::write_record;
 use crate::terminal::amounts::counted;
 use crate::terminal::output::{Failure, complain, print};
+use crate::terminal::prompt;
 
 /// The options of `synod mirror rewind`.
 #[derive(Debug, Args)]
@@ -30,12 +31,15 @@ pub struct RewindArgs {
     /// New file for those records, in the format of `consume --json`
     #[arg(long, value_name = "FILE")]
     save: PathBuf,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     admin: AdminArgs,
 }
 
 pub(super) async fn run(
-    RewindArgs { name, topic, save, admin: args }: RewindArgs,
+    RewindArgs { name, topic, save, yes, admin: args }: RewindArgs,
 ) -> Result<(), Failure> {
     let (admin, query) =
         (args.admin().await?, SourceQuery::DivergentOffsets { topic: topic.clone() });
@@ -45,6 +49,8 @@ pub(super) async fn run(
         )));
     };
     let path = save.display();
+    let consequence = format!("This moves the divergent records of {topic} to {path}.");
+    prompt::confirm_on_terminal(yes, &consequence)?;
     let failed = |error| Failure::failed(format!("cannot write {path}: {error}"));
     let file =
         File::options().write(true).create_new(true).mode(0o600).open(&save).map_err(failed)?;

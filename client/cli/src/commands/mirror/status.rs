@@ -149,7 +149,7 @@ fn lag_text(MirrorStatus { lag, seconds_left, topics, .. }: &MirrorStatus) -> St
 }
 
 /// What is stuck. Partitions of a topic that have the same reason share a line.
-pub(super) fn problems(mirror: &MirrorStatus) -> impl Iterator<Item = String> {
+pub(crate) fn problems(mirror: &MirrorStatus) -> impl Iterator<Item = String> {
     let of_topic = |topic: &MirroredTopicStatus| {
         let mut reasons = BTreeMap::<_, Vec<_>>::new();
         for (index, MirroredPartitionStatus { end, problem, .. }) in

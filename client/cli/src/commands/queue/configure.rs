@@ -1,4 +1,7 @@
-//! `synod queue create`, `alter` and `delete`
+//! `synod queue create` and `alter`
+//!
+//! Synod carries out each in one step. Apache Kafka, a cluster before version 9 and a plain share
+//! group need several requests of Kafka's API.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,20 +11,23 @@ use synod_client_core::admin::{Admin, ConfigChange, ConfigResource, NewTopic};
 use synod_client_core::cluster::{Isolation, OffsetSpec};
 use synod_wire::ErrorCode;
 use synod_wire::jobs::{UNLIMITED_DELIVERIES, delay_topic};
+use synod_wire::queues::{
+    Creation, QueueChange, QueueCommand, QueueDescription, default_dead_letter_topic, is_fifo,
+};
 use synod_wire::schedule::TARGET;
+use synod_wire::security::Escaped;
 
 use crate::access::admin_args::AdminArgs;
 use crate::arguments::complete;
-use crate::arguments::units::{parse_setting, plain_setting_value};
+use crate::arguments::units::{Milliseconds, parse_setting};
 use crate::commands::group;
-use crate::commands::group::args::DeleteArgs;
 use crate::commands::group::config::{self, Changes};
-use crate::terminal::each::{Outcome, for_each};
 use crate::terminal::output::{Failure, all_well, complain, warn};
 
 pub(crate) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 pub(crate) const DEAD_LETTER_COPY: &str = "errors.deadletterqueue.copy.record.enable";
 pub(crate) const DEAD_LETTER_ENABLE: &str = "errors.deadletterqueue.group.enable";
+pub(crate) const ORDERING: &str = "share.ordering";
 pub(crate) const OFFSET_RESET: &str = "share.auto.offset.reset";
 
 /// Arguments of `queue create`.
@@ -30,6 +36,7 @@ pub(crate) const OFFSET_RESET: &str = "share.auto.offset.reset";
 The queue starts at the earliest record, and copies dead letters to dlq.GROUP.
 Delayed jobs wait in TOPIC.delayed.
 Topics that exist are used as they are, so the command can be repeated.
+A queue whose name ends in .fifo is ordered by key, as in SQS.
 
 Example:
   synod queue create jobs --ordering key --backoff 1s --max-deliveries 3")]
@@ -72,14 +79,14 @@ struct Configs {
     #[arg(long, value_name = "N", value_parser = parse_deliveries)]
     max_deliveries: Option<u16>,
     /// Deliver a record again if its worker does not respond for this long, up to 12h
-    #[arg(long, value_name = "DURATION", value_parser = parse_ms)]
-    lock_duration: Option<String>,
+    #[arg(long, value_name = "DURATION", value_parser = Milliseconds::parse)]
+    lock_duration: Option<Milliseconds>,
     /// Wait this long before the first retry, and twice as long before each further one
-    #[arg(long, value_name = "DURATION", value_parser = parse_ms)]
-    backoff: Option<String>,
+    #[arg(long, value_name = "DURATION", value_parser = Milliseconds::parse)]
+    backoff: Option<Milliseconds>,
     /// Wait at most this long before a retry
-    #[arg(long, value_name = "DURATION", value_parser = parse_ms)]
-    max_backoff: Option<String>,
+    #[arg(long, value_name = "DURATION", value_parser = Milliseconds::parse)]
+    max_backoff: Option<Milliseconds>,
     /// Copy dead letters to this topic, which is created if necessary
     #[arg(long, value_name = "TOPIC")]
     dead_letter_topic: Option<String>,
@@ -91,11 +98,6 @@ struct Configs {
     set: Vec<(String, String)>,
 }
 
-fn parse_ms(text: &str) -> Result<String, String> {
-    let ms = plain_setting_value("ms", text).ok().filter(|ms| ms.parse::<u32>().is_ok());
-    ms.ok_or_else(|| "expected a duration such as 500ms, 30s or 5m".into())
-}
-
 fn parse_deliveries(text: &str) -> Result<u16, &'static str> {
     let count = if text == "unlimited" { Ok(UNLIMITED_DELIVERIES) } else { text.parse() };
     count.or(Err("expected a number up to 32766, or unlimited"))
@@ -103,12 +105,16 @@ fn parse_deliveries(text: &str) -> Result<u16, &'static str> {
 
 impl Configs {
     fn changes(self) -> Changes {
+        let plain = |flag, time: Option<Milliseconds>| {
+            time.as_ref()?.warning(flag).into_iter().for_each(|warning| complain(&warning));
+            Some(time?.count.to_string())
+        };
         let flags = [
-            ("share.ordering", self.ordering),
+            (ORDERING, self.ordering),
             ("share.delivery.count.limit", self.max_deliveries.map(|it| it.to_string())),
-            ("share.record.lock.duration.ms", self.lock_duration),
-            ("share.retry.backoff.ms", self.backoff),
-            ("share.retry.backoff.max.ms", self.max_backoff),
+            ("share.record.lock.duration.ms", plain("lock-duration", self.lock_duration)),
+            ("share.retry.backoff.ms", plain("backoff", self.backoff)),
+            ("share.retry.backoff.max.ms", plain("max-backoff", self.max_backoff)),
             (DEAD_LETTER_COPY, self.dead_letter_topic.is_some().then(|| "true".into())),
             (DEAD_LETTER_TOPIC, self.dead_letter_topic),
         ];
@@ -121,6 +127,7 @@ impl Configs {
 /// A queue to create or complete.
 pub(crate) struct NewQueue {
     pub(crate) group: String,
+    /// Empty: those that it has, or else the one with its name.
     pub(crate) topics: Vec<String>,
     partitions: Option<i32>,
     pub(crate) changes: Changes,
@@ -128,14 +135,60 @@ pub(crate) struct NewQueue {
 
 impl From<CreateArgs> for NewQueue {
     fn from(CreateArgs { group, topics, partitions, configs, .. }: CreateArgs) -> Self {
-        let topics = if topics.is_empty() { vec![group.clone()] } else { topics };
         Self { group, topics, partitions, changes: configs.changes() }
+    }
+}
+
+impl NewQueue {
+    pub(crate) fn choose_topics(&mut self, definition: Option<&QueueDescription>) {
+        if self.topics.is_empty() {
+            self.topics.extend(definition.into_iter().flat_map(|it| it.job_topics().cloned()));
+        }
+        if self.topics.is_empty() {
+            self.topics.push(self.group.clone());
+        }
+    }
+
+    /// A share group that becomes a queue keeps the topics that it reads.
+    pub(crate) async fn submit(&self, admin: &Admin, validate_only: bool) -> Result<bool, Failure> {
+        let read = admin.share_group_offsets(&self.group).await.unwrap_or_default().into_keys();
+        let creation = Creation {
+            topics: read
+                .map(|it| it.topic.to_string())
+                .chain(self.topics.iter().cloned())
+                .collect(),
+            partitions: self.partitions,
+            with_delays: true,
+            ..Creation::default()
+        };
+        let change = QueueChange {
+            creation: Some(creation),
+            validate_only,
+            ..change_of(&self.group, &self.changes)
+        };
+        Ok(admin.job_command(&self.group, &QueueCommand::ChangeQueue(change.into())).await?)
+    }
+}
+
+fn change_of(group: &str, changes: &Changes) -> QueueChange {
+    QueueChange { name: group.into(), settings: changes.clone(), ..QueueChange::default() }
+}
+
+/// `None` also without the permission to describe it.
+pub(crate) async fn definition(
+    admin: &Admin,
+    group: &str,
+) -> Result<Option<QueueDescription>, Error> {
+    match admin.queue_definitions(Some(group)).await {
+        Err(error) if error.code() == Some(ErrorCode::GROUP_AUTHORIZATION_FAILED) => Ok(None),
+        found => Ok(found?.into_values().next()),
     }
 }
 
 pub(super) async fn create(args: CreateArgs) -> Result<(), Failure> {
     let (output, mut queue) = (args.admin.clone(), NewQueue::from(args));
     let admin = output.admin().await?;
+    queue.choose_topics(definition(&admin, &queue.group).await?.as_ref());
     add_defaults(&admin, &mut queue).await?;
     set_up(&admin, &queue).await?;
     config::show_changes(&output, queue.changes)
@@ -152,8 +205,9 @@ pub(crate) async fn add_defaults(admin: &Admin, queue: &mut NewQueue) -> Result<
     let mut defaults = vec![(OFFSET_RESET, "earliest".into())];
     let is_synod = admin.has_job_commands().await?;
     defaults.extend(is_synod.then(|| ("share.acquire.mode", "record_limit".into())));
+    defaults.extend((is_synod && is_fifo(group)).then(|| (ORDERING, "key".into())));
     if !own.contains_key(DEAD_LETTER_TOPIC) && !changes.contains_key(DEAD_LETTER_TOPIC) {
-        defaults.push((DEAD_LETTER_TOPIC, format!("dlq.{group}")));
+        defaults.push((DEAD_LETTER_TOPIC, default_dead_letter_topic(group)));
         defaults.push((DEAD_LETTER_COPY, "true".into()));
     }
     for (name, value) in defaults.into_iter().filter(|(name, _)| !own.contains_key(*name)) {
@@ -164,6 +218,18 @@ pub(crate) async fn add_defaults(admin: &Admin, queue: &mut NewQueue) -> Result<
 
 pub(crate) async fn set_up(admin: &Admin, queue: &NewQueue) -> Result<(), Failure> {
     let NewQueue { group, topics, partitions, changes } = queue;
+    let target = changes.get(DEAD_LETTER_TOPIC).and_then(Option::as_ref);
+    check_dead_letter_topic(target, topics)?;
+    if admin.has_queue_commands().await? {
+        if queue.submit(admin, false).await? {
+            let group = Escaped(group);
+            complain(&format!(
+                "the jobs that the deleted queue {group} had finished stay finished; \
+                 `synod queue reset {group} --to start` delivers them again"
+            ));
+        }
+        return Ok(());
+    }
     let (own, is_synod) = (own_configs(admin, group).await?, admin.has_job_commands().await?);
     apply(admin, group, topics, changes).await?;
     for name in topics {
@@ -190,6 +256,13 @@ pub(super) async fn alter(args: AlterArgs) -> Result<(), Failure> {
         return Err(Failure::usage("nothing to change: see synod queue alter --help"));
     }
     let (admin, group) = (args.admin.admin().await?, &args.group);
+    if let Some(queue) = definition(&admin, group).await? {
+        let target = changes.get(DEAD_LETTER_TOPIC).and_then(Option::as_ref);
+        check_dead_letter_topic(target, &Vec::from_iter(queue.job_topics().cloned()))?;
+        let command = QueueCommand::ChangeQueue(change_of(group, &changes).into());
+        admin.job_command::<bool>(group, &command).await?;
+        return config::show_changes(&args.admin, changes);
+    }
     if admin
         .share_group(group)
         .await
@@ -204,21 +277,6 @@ pub(super) async fn alter(args: AlterArgs) -> Result<(), Failure> {
     apply(&admin, group, &Vec::from_iter(partitions.map(|it| it.topic.to_string())), &changes)
         .await?;
     config::show_changes(&args.admin, changes)
-}
-
-pub(super) async fn delete(args: DeleteArgs) -> Result<(), Failure> {
-    let admin = &args.admin.admin().await?;
-    for_each(args.admin.json, "queue", &args.groups, |group| async move {
-        admin.share_group(&group).await?;
-        let own = own_configs(admin, &group).await?;
-        admin.delete_group(&group).await?;
-        if !own.is_empty() {
-            let unset: Vec<_> = own.into_keys().map(ConfigChange::Unset).collect();
-            admin.alter_group_configs(&group, &unset, false).await?;
-        }
-        Ok(Outcome::Deleted)
-    })
-    .await
 }
 
 /// The configs that a group sets itself.
@@ -240,9 +298,7 @@ async fn apply(
     if let Some(name) =
         changes.get(DEAD_LETTER_TOPIC).cloned().flatten().filter(|it| !it.is_empty())
     {
-        if topics.contains(&name) {
-            return Err(Failure::usage(format!("{name} cannot be its own dead-letter topic")));
-        }
+        check_dead_letter_topic(Some(&name), topics)?;
         config::alter(admin, group, changes, true).await?;
         if !create_topic(admin, NewTopic::new(&name).config(DEAD_LETTER_ENABLE, "true")).await? {
             let enable = ConfigChange::Set(DEAD_LETTER_ENABLE.into(), "true".into());
@@ -250,6 +306,13 @@ async fn apply(
         }
     }
     config::alter(admin, group, changes, false).await
+}
+
+fn check_dead_letter_topic(name: Option<&String>, topics: &[String]) -> Result<(), Failure> {
+    match name.filter(|name| topics.contains(name)) {
+        Some(name) => Err(Failure::usage(format!("{name} cannot be its own dead-letter topic"))),
+        None => Ok(()),
+    }
 }
 
 /// Returns whether the topic is new.

@@ -1,6 +1,6 @@
 //! `synod queue list` and `describe`
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::stream::{self, StreamExt};
 use synod_client_core::Error;
@@ -8,12 +8,15 @@ use synod_client_core::admin::{Admin, GroupMember, PartitionLag, ShareOffset};
 use synod_client_core::cluster::TopicPartition;
 use synod_client_core::consumer::CommittedOffset;
 use synod_wire::ErrorCode;
+use synod_wire::jobs::delay_topic;
+use synod_wire::queues::{QueueDescription, RecentWorker};
 use synod_wire::security::Escaped;
 
-use super::configure::own_configs;
+use super::configure::{definition, own_configs};
+use crate::arguments::schedule;
 use crate::commands::group::args::{DescribeArgs, ListArgs};
 use crate::commands::group::unlisted;
-use crate::reports::{Queue, QueueCounts, QueueMember, QueuePartition};
+use crate::reports::{Queue, QueueCounts, QueueMember, QueuePartition, QueueTopic, QueueWorker};
 use crate::terminal::output::{Failure, all_well, print, print_table, shown};
 use crate::terminal::watch;
 
@@ -53,7 +56,10 @@ pub(super) async fn list(args: ListArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
     let found = admin.reachable_groups().await;
     let groups = found.groups.iter().filter(|group| group.protocol_type == "share");
-    let examined = stream::iter(groups).map(|group| examine(&admin, &group.id));
+    let (definitions, recent) =
+        (admin.queue_definitions(None).await?, recent_workers(&admin).await?);
+    let names = BTreeSet::from_iter(groups.map(|it| &it.id).chain(definitions.keys()));
+    let examined = stream::iter(names).map(|id| examine(&admin, id, definitions.get(id), &recent));
     let (mut queues, mut errors) = (Vec::new(), unlisted(&found));
     for outcome in examined.buffered(CONCURRENCY).collect::<Vec<_>>().await {
         match outcome {
@@ -66,9 +72,9 @@ pub(super) async fn list(args: ListArgs) -> Result<(), Failure> {
         let row = |queue: &Queue| {
             let topics = BTreeSet::from_iter(queue.partitions.iter().map(|it| &*it.topic));
             let topics = Vec::from_iter(topics).join(",");
-            queue.counts.after([queue.group.clone(), topics, queue.members.len().to_string()])
+            queue.counts.after([queue.group.clone(), topics, queue.workers.len().to_string()])
         };
-        print_counts(["GROUP", "TOPICS", "MEMBERS"], queues.iter().map(row).collect())
+        print_counts(["GROUP", "TOPICS", "WORKERS"], queues.iter().map(row).collect())
     })?;
     all_well(errors)
 }
@@ -76,10 +82,12 @@ pub(super) async fn list(args: ListArgs) -> Result<(), Failure> {
 pub(super) async fn describe(args: DescribeArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
     let sample = async || {
-        let mut queues = Vec::new();
+        let (mut queues, recent) = (Vec::new(), recent_workers(&admin).await?);
         for group in &args.groups {
-            let queue = examine(&admin, group).await?;
-            queues.push(Queue { configs: own_configs(&admin, group).await.ok(), ..queue });
+            let queue =
+                examine(&admin, group, definition(&admin, group).await?.as_ref(), &recent).await?;
+            let configs = own_configs(&admin, group).await.ok();
+            queues.push(Queue { configs, delayed: delayed_count(&admin, &queue).await, ..queue });
         }
         Ok(queues)
     };
@@ -90,8 +98,56 @@ pub(super) async fn describe(args: DescribeArgs) -> Result<(), Failure> {
     }
 }
 
-async fn examine(admin: &Admin, id: &str) -> Result<Queue, Failure> {
-    let group = admin.share_group(id).await?;
+/// By queue, with each worker once.
+async fn recent_workers(admin: &Admin) -> Result<BTreeMap<String, Vec<RecentWorker>>, Error> {
+    let mut all =
+        if admin.has_job_commands().await? { admin.recent_workers().await } else { Vec::new() };
+    let identity =
+        |it: &RecentWorker| [&it.queue, &it.protocol, &it.user, &it.host].map(String::clone);
+    all.sort_by_cached_key(|it| (identity(it), it.idle_ms));
+    all.dedup_by_key(|it| identity(it));
+    let mut by_queue: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    all.into_iter().for_each(|it| by_queue.entry(it.queue.clone()).or_default().push(it));
+    Ok(by_queue)
+}
+
+fn workers(members: &[GroupMember], recent: &[RecentWorker]) -> Vec<QueueWorker> {
+    let members = members.iter().map(|it| QueueWorker {
+        protocol: "kafka".into(),
+        client: it.client_id.clone(),
+        host: it.host.clone(),
+        idle_seconds: None,
+    });
+    let others = recent.iter().map(|it| QueueWorker {
+        protocol: it.protocol.clone(),
+        client: it.user.clone(),
+        host: it.host.clone(),
+        idle_seconds: Some(it.idle_ms as f64 / 1000.0),
+    });
+    members.chain(others).collect()
+}
+
+async fn examine(
+    admin: &Admin,
+    id: &str,
+    definition: Option<&QueueDescription>,
+    recent: &BTreeMap<String, Vec<RecentWorker>>,
+) -> Result<Queue, Failure> {
+    let (state, coordinator, members) = match admin.share_group(id).await {
+        // Its topics were deleted, or no partition has a start offset yet.
+        Err(error)
+            if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) && definition.is_some() =>
+        {
+            ("Empty".into(), -1, Vec::new())
+        }
+        found => found.map(|group| (group.state, group.coordinator, group.members))?,
+    };
+    let topics = definition.iter().flat_map(|it| &it.topics);
+    let topics = topics.map(|it| QueueTopic {
+        name: it.name.clone(),
+        role: it.role.name(),
+        owned: it.owned,
+    });
     let offsets = admin.share_group_offsets(id).await?;
     let starts = offsets.iter().filter_map(|(partition, found)| {
         Some((partition.clone(), CommittedOffset::new(found.as_ref().ok()?.start_offset?)))
@@ -110,17 +166,36 @@ async fn examine(admin: &Admin, id: &str) -> Result<Queue, Failure> {
         host: it.host,
     };
     Ok(Queue {
-        group: group.id,
-        state: group.state,
-        coordinator: group.coordinator,
+        group: id.into(),
+        state,
+        coordinator,
         counts: partitions
             .iter()
             .map(|it| it.counts)
             .fold(QueueCounts::default(), QueueCounts::plus),
-        members: group.members.into_iter().map(member).collect(),
+        workers: workers(&members, recent.get(id).map_or(&[], Vec::as_slice)),
+        members: members.into_iter().map(member).collect(),
+        kind: definition.map(|it| it.kind.name()),
+        topics: topics.collect(),
+        tags: definition.map(|it| it.tags.clone()).unwrap_or_default(),
         partitions,
         configs: None,
+        delayed: None,
     })
+}
+
+/// `None` if no topic of the queue has delayed jobs, or a leader has not reported its count.
+async fn delayed_count(admin: &Admin, queue: &Queue) -> Option<i64> {
+    let mut total = None;
+    for topic in BTreeSet::from_iter(queue.partitions.iter().map(|it| &it.topic)) {
+        let Ok(delays) = admin.topic(&delay_topic(topic)).await else { continue };
+        let statuses = schedule::statuses(admin, &delays).await;
+        if statuses.len() < delays.partitions.len() {
+            return None;
+        }
+        *total.get_or_insert(0) += statuses.values().map(|it| it.pending).sum::<u64>();
+    }
+    total?.try_into().ok()
 }
 
 fn partition(
@@ -164,6 +239,16 @@ fn print_queue(queue: &Queue) -> Result<(), Failure> {
     print(&format!(
         "queue {group}  state {state}  coordinator {coordinator}  members {members}  lag {lag}\n"
     ))?;
+    if let Some(count) = queue.delayed.filter(|count| *count > 0) {
+        print(&format!("  {count} more jobs are delayed\n"))?;
+    }
+    if let Some(kind) = queue.kind {
+        print(&format!("  kind {kind}\n"))?;
+    }
+    for QueueTopic { name, role, owned } in &queue.topics {
+        let owner = if *owned { "" } else { ", not created for this queue" };
+        print(&format!("  topic {} has its {role}{owner}\n", Escaped(name)))?;
+    }
     for (name, value) in queue.configs.iter().flatten() {
         print(&format!("  {}={}\n", Escaped(name), Escaped(value)))?;
     }
@@ -175,6 +260,17 @@ fn print_queue(queue: &Queue) -> Result<(), Failure> {
         if let Some(error) = error {
             print(&format!("{}-{partition}: {}\n", Escaped(topic), Escaped(error)))?;
         }
+    }
+    let others = Vec::from_iter(queue.workers.iter().filter_map(|it| {
+        Some([
+            it.protocol.clone(),
+            it.client.clone(),
+            it.host.clone(),
+            format!("{:.1}", it.idle_seconds?),
+        ])
+    }));
+    if !others.is_empty() {
+        print_table(["PROTOCOL", "USER", "HOST", "IDLE-SECONDS"], &others)?;
     }
     if queue.members.is_empty() {
         return Ok(());

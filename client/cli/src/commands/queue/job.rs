@@ -12,7 +12,7 @@ use std::{env, fmt, io};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use rustix::fs::{Access, MemfdFlags, access, memfd_create};
+use rustix::fs::{Access, access};
 use rustix::process::{Pid, Signal, kill_process_group};
 use synod_client_core::consumer::{Acknowledgement, ConsumerRecord, ShareRecord};
 use tokio::io::AsyncReadExt;
@@ -122,11 +122,13 @@ impl<'a> Job<'a> {
             () = kill.cancelled() => {}
             () = sleep(timeout.unwrap_or(Duration::MAX)) => has_timed_out = true,
         }
-        if let (Some(group), Some(_still_running)) = (group, self.child.id()) {
+        let reaped_status = || self.processes.reaped_status(id?);
+        let is_running = self.child.id().is_some() && reaped_status().is_none();
+        if let Some(group) = group.filter(|_| is_running) {
             // It may have ended in this moment.
             let _ = kill_process_group(group, Signal::KILL);
         }
-        let status = self.child.wait().await.ok();
+        let status = self.child.wait().await.ok().or_else(reaped_status);
         id.into_iter().for_each(|id| self.processes.set_running(id, false));
         let _ = tokio::time::timeout(ERROR_WAIT, copying).await;
         Ended {
@@ -139,9 +141,9 @@ impl<'a> Job<'a> {
     }
 }
 
-/// The record's value as a file in memory. A pipe would end early if the worker were killed.
+/// The record's value as a file without a name. A pipe would end early if the worker were killed.
 fn input(record: &ShareRecord) -> io::Result<File> {
-    let mut file = File::from(memfd_create("job", MemfdFlags::CLOEXEC)?);
+    let mut file = synod_system::anonymous_file()?;
     file.write_all(record.value.as_deref().unwrap_or_default())?;
     file.rewind()?;
     Ok(file)

@@ -1,15 +1,20 @@
 //! `synod queue …`. A queue is a share group with its topics.
 
 pub(crate) mod configure;
+mod delete;
 mod describe;
 mod job;
 mod letter;
+pub(crate) mod needs;
+mod peek;
 pub(crate) mod pending;
 mod processes;
 mod purge;
 mod redrive;
 mod report;
 mod reset;
+mod send;
+mod topics;
 mod work;
 mod work_group;
 
@@ -18,8 +23,9 @@ use std::process::ExitCode;
 use clap::Subcommand;
 use futures_util::future::LocalBoxFuture;
 
-use super::group::args::{DeleteArgs, DescribeArgs, ListArgs, ResetArgs};
+use super::group::args::{DescribeArgs, ListArgs, ResetArgs};
 use crate::terminal::output::{Failure, conclude};
+use crate::terminal::prompt::Confirmable;
 
 /// What to do with queues.
 #[derive(Debug, Subcommand)]
@@ -29,6 +35,10 @@ pub enum QueueCommand {
     Create(configure::CreateArgs),
     /// Change the ordering, retries or dead-letter topic of a queue
     Alter(configure::AlterArgs),
+    /// Send one job to a queue
+    Send(send::SendArgs),
+    /// Show the oldest unfinished jobs of a queue, without taking them
+    Peek(peek::PeekArgs),
     /// Run a command for each record of a queue
     Work(work::WorkArgs),
     /// List queues with their numbers of waiting, in-flight, retrying and dead records
@@ -38,17 +48,19 @@ pub enum QueueCommand {
     Describe(DescribeArgs),
     /// Reset the start offsets of a queue without members
     #[command(override_usage = "synod queue reset [OPTIONS] <--to*|--shift <N>> <GROUP>")]
-    Reset(ResetArgs),
+    Reset(Confirmable<ResetArgs>),
     /// Move a queue's dead letters back to their topic
     Redrive(redrive::RedriveArgs),
     /// Move single dead letters back to their topic
     Retry(redrive::LettersArgs),
     /// Discard single dead letters
-    Discard(redrive::LettersArgs),
+    Discard(Confirmable<redrive::LettersArgs>),
     /// Drop all jobs of a queue, also while its workers are running
     Purge(purge::PurgeArgs),
-    /// Delete queues without members and their group configs, but not their topics
-    Delete(DeleteArgs),
+    /// Delete queues without workers, and by default keep their topics
+    Delete(delete::DeleteQueueArgs),
+    /// Restore deleted queues
+    Undelete(delete::UndeleteArgs),
 }
 
 impl QueueCommand {
@@ -62,14 +74,17 @@ pub(crate) async fn run(command: QueueCommand) -> Result<(), Failure> {
     match command {
         QueueCommand::Create(args) => configure::create(args).await,
         QueueCommand::Alter(args) => configure::alter(args).await,
+        QueueCommand::Send(args) => Box::pin(send::run(args)).await,
+        QueueCommand::Peek(args) => Box::pin(peek::run(args)).await,
         QueueCommand::Work(args) => Box::pin(work::run(args)).await,
         QueueCommand::List(args) => describe::list(args).await,
         QueueCommand::Describe(args) => describe::describe(args).await,
         QueueCommand::Reset(args) => reset::run(args).await,
         QueueCommand::Redrive(args) => redrive::run(args).await,
         QueueCommand::Retry(args) => redrive::run_single(args, false).await,
-        QueueCommand::Discard(args) => redrive::run_single(args, true).await,
+        QueueCommand::Discard(args) => redrive::discard(args).await,
         QueueCommand::Purge(args) => purge::run(args).await,
-        QueueCommand::Delete(args) => configure::delete(args).await,
+        QueueCommand::Delete(args) => delete::delete(args).await,
+        QueueCommand::Undelete(args) => delete::undelete(args).await,
     }
 }

@@ -1,12 +1,12 @@
 //! Keeps track of the running jobs, so that none outlives its worker and none leaves a zombie.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::io::Write;
-use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, Stdio};
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::process::{Child, Command, ExitStatus, Stdio};
 
-use rustix::process::{Pid, WaitOptions, getpid, waitpid};
+use rustix::process::{WaitOptions, getpid, wait};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::terminal::output::complain;
@@ -17,7 +17,7 @@ const GUARD: &str = "trap '' HUP INT TERM; last=; while read -r line; do last=$l
                      for group in $last; do kill -s KILL -- -$group; done";
 
 pub(super) struct Processes {
-    jobs: RefCell<BTreeSet<u32>>,
+    jobs: RefCell<BTreeMap<u32, Option<ExitStatus>>>,
     /// Process 1 needs none: the kernel kills all others when it ends.
     guard: Option<Child>,
 }
@@ -41,28 +41,34 @@ impl Processes {
     pub(super) fn set_running(&self, id: u32, is_running: bool) {
         let mut jobs = self.jobs.borrow_mut();
         if is_running {
-            jobs.insert(id)
+            jobs.insert(id, None)
         } else {
             jobs.remove(&id)
         };
         if let Some(mut input) = self.guard.as_ref().and_then(|it| it.stdin.as_ref()) {
-            let line = Vec::from_iter(jobs.iter().map(u32::to_string)).join(" ") + "\n";
+            let line = Vec::from_iter(jobs.keys().map(u32::to_string)).join(" ") + "\n";
             // The jobs go on even if the guard was killed.
             let _ = input.write_all(line.as_bytes());
         }
     }
 
-    /// As process 1, waits for the processes that jobs have left behind. Never returns.
+    /// How a job has ended, if it was reaped together with the orphans.
+    pub(super) fn reaped_status(&self, id: u32) -> Option<ExitStatus> {
+        *self.jobs.borrow().get(&id)?
+    }
+
+    /// As process 1, waits for the processes that jobs have left behind. Never returns. It takes
+    /// any child, because `/proc` may be missing or belong to another namespace.
     pub(super) async fn reap_orphans(&self) -> std::convert::Infallible {
         if getpid().is_init()
             && let Ok(mut ended) = signal(SignalKind::child())
         {
             while ended.recv().await.is_some() {
-                let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
-                let ids = entries.filter_map(|it| it.file_name().to_str()?.parse::<u32>().ok());
-                let others = ids.filter(|id| !self.jobs.borrow().contains(id));
-                for other in others.filter_map(|id| Pid::from_raw(id.cast_signed())) {
-                    let _ = waitpid(Some(other), WaitOptions::NOHANG);
+                while let Ok(Some((child, status))) = wait(WaitOptions::NOHANG) {
+                    let id = child.as_raw_nonzero().get().cast_unsigned();
+                    if let Some(job) = self.jobs.borrow_mut().get_mut(&id) {
+                        *job = Some(ExitStatus::from_raw(status.as_raw()));
+                    }
                 }
             }
         }

@@ -1,10 +1,9 @@
 //! `synod queue purge`
 
-use std::collections::BTreeSet;
-
 use clap::Args;
 use synod_wire::jobs::{Command, Purged, Queue};
 
+use super::topics;
 use crate::access::admin_args::AdminArgs;
 use crate::arguments::complete;
 use crate::terminal::output::{Failure, print};
@@ -33,18 +32,11 @@ pub(super) async fn run(args: PurgeArgs) -> Result<(), Failure> {
             "purging needs Synod's cluster version 8; stop the workers and use `queue reset`";
         return Err(Failure::failed(reason));
     }
-    let partitions = admin.share_group_offsets(group).await?.into_keys();
-    let topics = BTreeSet::from_iter(partitions.map(|it| it.topic));
-    if topics.is_empty() {
-        return Err(Failure::failed(format!("queue {group} does not exist or has no topics")));
-    }
-    prompt::confirm(
-        args.yes || !prompt::is_possible(),
-        &format!("This drops all jobs of queue {group}."),
-    )?;
+    let topics = topics::of(&admin, group).await?;
+    prompt::confirm_if_possible(args.yes, &format!("This drops all jobs of queue {group}."))?;
     let mut total = Purged::default();
     for topic in topics {
-        let queue = Queue { group: group.clone(), topic: topic.to_string() };
+        let queue = Queue { group: group.clone(), topic: topic.clone() };
         let Purged { jobs, delayed } =
             admin.job_command(&topic, &Command::PurgeQueue { queue }).await?;
         total = Purged { jobs: total.jobs + jobs, delayed: total.delayed + delayed };

@@ -20,12 +20,14 @@ use synod_wire::security::Escaped;
 use super::configure::{DEAD_LETTER_TOPIC, own_configs};
 use super::letter::{Origin, Originals, POLL_TIMEOUT, consumer, fingerprint, origin};
 use super::pending::{PendingLetters, progress_id};
+use super::topics;
 use crate::access::admin_args::AdminArgs;
 use crate::arguments::complete;
 use crate::commands::group;
 use crate::reports::RedriveCounts;
 use crate::terminal::output::{Failure, complain, print};
 use crate::terminal::progress::Progress;
+use crate::terminal::prompt::{self, Confirmable};
 
 /// Records that are remembered in order to recognize a second dead letter of one of them.
 const REMEMBERED_RECORDS: usize = 1 << 20;
@@ -58,6 +60,9 @@ pub struct RedriveArgs {
     /// Count the dead letters without moving them
     #[arg(long)]
     pub dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     admin: AdminArgs,
 }
@@ -111,12 +116,22 @@ struct Source {
 }
 
 pub(super) async fn run(args: RedriveArgs) -> Result<(), Failure> {
+    let consequence =
+        format!("This appends all dead letters of {} to their topics again.", args.group);
+    prompt::confirm_on_terminal(args.yes || args.dry_run, &consequence)?;
     Box::pin(redrive(args, None, false)).await
+}
+
+pub(super) async fn discard(
+    Confirmable { yes, args }: Confirmable<LettersArgs>,
+) -> Result<(), Failure> {
+    prompt::confirm_on_terminal(yes, "Discarded dead letters can no longer be retried.")?;
+    run_single(args, true).await
 }
 
 pub(super) async fn run_single(args: LettersArgs, discards: bool) -> Result<(), Failure> {
     let LettersArgs { group, letters, from, admin } = args;
-    let args = RedriveArgs { group, from, keep: false, dry_run: false, admin };
+    let args = RedriveArgs { group, from, keep: false, dry_run: false, yes: true, admin };
     Box::pin(redrive(args, Some(letters.into_iter().collect()), discards)).await
 }
 
@@ -198,18 +213,14 @@ async fn size_limits(
     admin: &Admin,
     group: &str,
 ) -> Result<BTreeMap<TopicPartition, usize>, Failure> {
-    let known = admin.share_group_offsets(group).await?.into_keys();
     let mut limits = BTreeMap::new();
-    for topic in BTreeSet::from_iter(known.map(|it| it.topic.to_string())) {
+    for topic in topics::of(admin, group).await? {
         let configs = admin.describe_config(&ConfigResource::Topic(topic.clone())).await;
         let limit = configs.into_iter().flatten().find(|it| it.name == "max.message.bytes");
         let limit = limit.and_then(|it| it.value?.parse().ok()).unwrap_or(1 << 20);
         limits.extend(group::named(admin, &[topic]).await?.into_iter().map(|it| (it, limit)));
     }
-    match limits.is_empty() {
-        true => Err(Failure::failed(format!("queue {group} does not exist or has no topics"))),
-        false => Ok(limits),
-    }
+    Ok(limits)
 }
 
 impl Redrive<'_> {

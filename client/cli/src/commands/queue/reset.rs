@@ -8,8 +8,9 @@ use synod_wire::ErrorCode;
 use crate::commands::group::args::ResetArgs;
 use crate::commands::group::{failures, named, show_reset, targets};
 use crate::terminal::output::{Failure, all_well};
+use crate::terminal::prompt::{self, Confirmable};
 
-pub(super) async fn run(args: ResetArgs) -> Result<(), Failure> {
+pub(super) async fn run(Confirmable { yes, args }: Confirmable<ResetArgs>) -> Result<(), Failure> {
     let (admin, group) = (args.admin.admin().await?, &args.group);
     match admin.share_group(group).await {
         Ok(found) if !found.members.is_empty() => {
@@ -34,6 +35,8 @@ pub(super) async fn run(args: ResetArgs) -> Result<(), Failure> {
     }
     let after = targets(&admin, &args.to, &partitions, &before).await?;
     if !args.dry_run {
+        let consequence = format!("This discards the job states and delivery counts of {group}.");
+        prompt::confirm_on_terminal(yes || before.is_empty(), &consequence)?;
         all_well(failures(admin.alter_share_group_offsets(group, &after).await?))?;
     }
     show_reset(&args.admin, args.dry_run, &before, &after)

@@ -6,6 +6,7 @@ use synod_client_core::cluster::TopicPartition;
 
 use super::args::AlterArgs;
 use crate::arguments::topic_names::{self, Patterns};
+use crate::inspection::losses;
 use crate::inspection::retention::{Expiring, Preview};
 use crate::reassignment::assignment;
 use crate::reassignment::copying::ids;
@@ -56,6 +57,7 @@ pub(crate) async fn run(args: AlterArgs) -> Result<(), Failure> {
             topic_names::confirm("alter", &names)?;
         } else if !args.yes {
             preview.confirm()?;
+            losses::confirm_for_topic(&admin, &args.topic, &changes).await?;
         }
         apply(&admin, &args, &altered, &changes).await?;
     }

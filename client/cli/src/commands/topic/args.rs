@@ -169,6 +169,9 @@ pub struct AddPartitionsArgs {
     /// New total number of partitions
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub to: Option<i32>,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub yes: bool,
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
 }
@@ -244,6 +247,9 @@ pub struct TrimArgs {
     /// Trim only this partition; may be repeated
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     pub partition: Vec<i32>,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub yes: bool,
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
 }

@@ -61,9 +61,7 @@ pub(crate) async fn undelete(args: UndeleteArgs) -> Result<(), Failure> {
 
 pub(crate) async fn purge(args: PurgeArgs) -> Result<(), Failure> {
     let question = format!("Permanently erase the deleted {}?", args.topics.join(", "));
-    if !args.yes && prompt::is_possible() && !prompt::is_agreed(&question)? {
-        return Err(Failure::failed("nothing was purged"));
-    }
+    prompt::confirm_if_possible(args.yes, &question)?;
     let (admin, id) = (&args.admin.admin().await?, args.id.as_deref());
     for_each(args.admin.json, "topic", &args.topics, |name| async move {
         for topic in find(admin, &name, id).await? {

@@ -25,9 +25,9 @@ use super::{consume, produce, reassignments};
 use crate::arguments::topic_names::{self, Patterns, suggesting};
 use crate::arguments::{offset_argument, schedule, time};
 use crate::inspection::features::TopicFeatures;
-use crate::inspection::sizes::Sizes;
+use crate::inspection::sizes::TotalSizes;
 use crate::reports::{DescribedConfig, DescribedPartition, DescribedTopic, ListedTopic};
-use crate::terminal::amounts::bytes;
+use crate::terminal::amounts::{bytes, counted};
 use crate::terminal::each::{Outcome, for_each};
 use crate::terminal::output::{Failure, all_well, complain, print, print_table, shown, warn};
 use crate::terminal::prompt;
@@ -88,9 +88,7 @@ async fn delete(args: DeleteArgs) -> Result<(), Failure> {
     let patterns = args.regex.then(|| Patterns::new(&args.topics)).transpose()?;
     let verb = if args.purge { "Permanently delete" } else { "Delete" };
     let question = format!("{verb} {} and all records?", args.topics.join(", "));
-    if !args.regex && !args.yes && prompt::is_possible() && !prompt::is_agreed(&question)? {
-        return Err(Failure::failed("nothing was deleted"));
-    }
+    prompt::confirm_if_possible(args.yes || args.regex, &question)?;
     let admin = args.admin.admin().await?;
     let names = match patterns {
         Some(patterns) if args.if_exists => patterns.matches(admin.cluster()).await?,
@@ -144,7 +142,7 @@ async fn list(args: ListArgs) -> Result<(), Failure> {
     let topics = selected(&admin, &args.topics, args.regex, args.internal).await?;
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let online = partitions.flat_map(|it| it.replicas.iter().filter(|id| !it.offline.contains(id)));
-    let sizes = Sizes::request(&admin, online.copied().collect::<BTreeSet<_>>()).await;
+    let sizes = TotalSizes::request(&admin, online.copied().collect::<BTreeSet<_>>()).await;
     let listed: Vec<_> = topics
         .iter()
         .map(|topic| ListedTopic {
@@ -152,13 +150,14 @@ async fn list(args: ListArgs) -> Result<(), Failure> {
             partitions: topic.partitions.len(),
             replicas: topic.partitions.first().map_or(0, |partition| partition.replicas.len()),
             internal: topic.is_internal,
-            size: sizes.of_topic(topic),
+            size: sizes.local_part(topic),
+            total_size: sizes.of_topic(topic),
         })
         .collect();
     args.admin.report(listed, |listed| {
         let row = |topic: &ListedTopic| {
             let (partitions, replicas) = (topic.partitions.to_string(), topic.replicas.to_string());
-            [topic.name.clone(), partitions, replicas, bytes(topic.size)]
+            [topic.name.clone(), partitions, replicas, bytes(topic.total_size)]
         };
         let rows: Vec<_> = listed.iter().map(row).collect();
         print_table(["TOPIC", "PARTITIONS", "REPLICAS", "SIZE"], &rows)
@@ -338,6 +337,12 @@ async fn add_partitions(args: AddPartitionsArgs) -> Result<(), Failure> {
             now.checked_add(added.unwrap_or(0)).ok_or_else(too_many)?
         }
     };
+    let consequence = format!(
+        "Topic {} will have {total} partitions. They cannot be removed, and keys will map to other \
+         partitions.",
+        args.topic
+    );
+    prompt::confirm_on_terminal(args.yes, &consequence)?;
     let created = admin.create_partitions(&args.topic, total).await;
     suggesting(admin.cluster(), &args.topic, created).await?;
     let grown = Grown { topic: args.topic, partitions: total };
@@ -376,6 +381,13 @@ async fn trim(args: TrimArgs) -> Result<(), Failure> {
     }
     let partitions: Vec<_> =
         partitions.into_iter().map(|p| TopicPartition::new(topic.name.clone(), p)).collect();
+    let consequence = format!(
+        "This permanently deletes the records before '{}' in {} of topic {}.",
+        args.offset,
+        counted(partitions.len(), "partition"),
+        topic.name
+    );
+    prompt::confirm_on_terminal(args.yes, &consequence)?;
     let mut before = BTreeMap::new();
     match point {
         // The leader knows its end best.

@@ -17,7 +17,8 @@ const AGE: Names = &[
 ];
 const SIZE: Names = &[("retention.bytes", 1), ("log.retention.bytes", 1)];
 const POLICY: Names = &[("cleanup.policy", 1), ("log.cleanup.policy", 1)];
-pub(super) const SETTINGS: [Names; 3] = [AGE, SIZE, POLICY];
+const TIERING: Names = &[("remote.storage.enable", 1)];
+pub(super) const SETTINGS: [Names; 4] = [AGE, SIZE, POLICY, TIERING];
 
 /// DescribeConfigs leaves the built-in value of `retention.ms` out of its synonyms.
 const DEFAULT_AGE_MS: i64 = 7 * 86_400_000;
@@ -35,6 +36,9 @@ pub(crate) enum Level {
 pub(super) struct Limits {
     pub(super) age_ms: Option<i64>,
     pub(super) bytes: Option<i64>,
+    pub(super) is_tiered: bool,
+    /// The change disables tiered storage, so only the records on the disks remain.
+    pub(super) ends_tiering: bool,
 }
 
 pub(super) fn affects_limits(change: &ConfigChange) -> bool {
@@ -48,9 +52,7 @@ pub(super) fn lowered(
     level: Level,
     changes: &[ConfigChange],
 ) -> Option<Limits> {
-    let synonyms = topic.iter().flat_map(|it| &it.synonyms);
-    let mut values: Values<'_> =
-        synonyms.filter_map(|it| Some(((&*it.name, it.source), it.value.as_deref()?))).collect();
+    let mut values = values(topic);
     let before = limits(&values);
     for change in changes {
         match change {
@@ -62,11 +64,24 @@ pub(super) fn lowered(
     let after = limits(&values);
     let lower = |old: Option<i64>, new: Option<i64>| new.filter(|_| old.is_none() || new < old);
     let (age_ms, bytes) = (lower(before.age_ms, after.age_ms), lower(before.bytes, after.bytes));
-    age_ms.or(bytes).map(|_| Limits { age_ms, bytes })
+    let is_tiered = before.is_tiered;
+    let ends_tiering = is_tiered && !after.is_tiered;
+    let is_lower = age_ms.is_some() || bytes.is_some() || ends_tiering;
+    is_lower.then_some(Limits { age_ms, bytes, is_tiered, ends_tiering })
 }
 
 /// Values by name and source.
 type Values<'a> = BTreeMap<(&'a str, i8), &'a str>;
+
+/// `None` if the described topic has no limit.
+pub(super) fn current(topic: &[Described]) -> Option<Limits> {
+    Some(limits(&values(topic))).filter(|it| it.age_ms.is_some() || it.bytes.is_some())
+}
+
+fn values(topic: &[Described]) -> Values<'_> {
+    let synonyms = topic.iter().flat_map(|it| &it.synonyms);
+    synonyms.filter_map(|it| Some(((&*it.name, it.source), it.value.as_deref()?))).collect()
+}
 
 fn limits(values: &Values<'_>) -> Limits {
     let effective = |names: Names| {
@@ -74,12 +89,14 @@ fn limits(values: &Values<'_>) -> Limits {
             values.iter().find(|(key, _)| key.0 == *name).map(|(_, value)| (value.trim(), *factor))
         })
     };
+    let is_tiered = effective(TIERING).is_some_and(|(it, _)| it.eq_ignore_ascii_case("true"));
+    let unlimited = Limits { is_tiered, ..Limits::default() };
     if effective(POLICY).is_some_and(|(policy, _)| !policy.contains("delete")) {
-        return Limits::default();
+        return unlimited;
     }
     let limit = |names, default| {
         let scaled = |(value, factor): (&str, i64)| value.parse::<i64>().ok()?.checked_mul(factor);
         effective(names).map_or(default, scaled).filter(|it| *it >= 0)
     };
-    Limits { age_ms: limit(AGE, Some(DEFAULT_AGE_MS)), bytes: limit(SIZE, None) }
+    Limits { age_ms: limit(AGE, Some(DEFAULT_AGE_MS)), bytes: limit(SIZE, None), ..unlimited }
 }

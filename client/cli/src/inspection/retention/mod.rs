@@ -1,12 +1,11 @@
 //! Estimates how much data a shorter retention deletes, and asks before it is applied.
 //!
-//! It uses only Kafka's APIs. These do not show segments, so it counts all records beyond the new
+//! It works with Kafka too. The APIs do not show segments, so it counts all records beyond the new
 //! limits, and assumes that the records of a partition have the same size.
 
 mod limits;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, IsTerminal};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,12 +17,12 @@ use synod_client_core::cluster::{Isolation, OffsetSpec, Topic, TopicPartition};
 use synod_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use tokio::time::timeout;
 
-use super::sizes::Sizes;
+use super::sizes::TotalSizes;
 use crate::terminal::amounts::bytes;
 use crate::terminal::output::{Failure, complain};
 use crate::terminal::prompt;
 pub(crate) use limits::Level;
-use limits::{Limits, SETTINGS, affects_limits, lowered};
+use limits::{Limits, SETTINGS, affects_limits, current, lowered};
 
 /// Longest time by which the estimate delays a change, which may be needed to free a full disk.
 const TIMEOUT: Duration = Duration::from_secs(8);
@@ -33,6 +32,9 @@ const DESCRIBED_AT_ONCE: usize = 500;
 
 /// The resource type of a topic in that request.
 const TOPIC: i8 = 2;
+
+/// Requests the first offset on the disk.
+const EARLIEST_LOCAL: OffsetSpec = OffsetSpec::Timestamp(-4);
 
 /// The data of one topic that is beyond its new retention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -44,6 +46,7 @@ pub(crate) struct Expiring {
 }
 
 /// The topics that lose data. `None`: the estimate failed.
+#[derive(Serialize)]
 pub(crate) struct Preview(Option<BTreeMap<String, Expiring>>);
 
 type Changes<'a> = BTreeMap<&'a str, &'a [ConfigChange]>;
@@ -58,7 +61,7 @@ impl Preview {
                 [only] => vec![admin.topic(only).await?],
                 _ => admin.topics().await?,
             };
-            estimate(admin, &topics, Level::Topic, &changes).await
+            estimate(admin, &topics, Some(Level::Topic), &changes).await
         };
         Self::of(Box::pin(work)).await
     }
@@ -70,7 +73,18 @@ impl Preview {
             let topics = if is_needed { admin.topics().await? } else { Vec::new() };
             let own = topics.iter().filter(|it| !it.is_internal);
             let changes: Changes<'_> = own.map(|it| (&*it.name, changes)).collect();
-            estimate(admin, &topics, level, &changes).await
+            estimate(admin, &topics, Some(level), &changes).await
+        };
+        Self::of(Box::pin(work)).await
+    }
+
+    /// The same for the limits that all topics have, but which retention has not applied yet.
+    pub(crate) async fn of_current_limits(admin: &Admin) -> Self {
+        let work = async {
+            let topics = admin.topics().await?;
+            let own = topics.iter().filter(|it| !it.is_internal);
+            let changes: Changes<'_> = own.map(|it| (&*it.name, &[][..])).collect();
+            estimate(admin, &topics, None, &changes).await
         };
         Self::of(Box::pin(work)).await
     }
@@ -94,18 +108,15 @@ impl Preview {
     /// Asks on a terminal, unless no data is lost.
     pub(crate) fn confirm(&self) -> Result<(), Failure> {
         let is_harmless = self.0.as_ref().is_some_and(BTreeMap::is_empty);
-        let is_watched = prompt::is_possible() && io::stderr().is_terminal();
-        match is_harmless || !is_watched || prompt::is_agreed("This cannot be undone. Continue?")? {
-            true => Ok(()),
-            false => Err(Failure::failed("nothing was changed")),
-        }
+        prompt::confirm_on_terminal(is_harmless, "This cannot be undone.")
     }
 }
 
+/// Without the level of a change, it estimates the effect of the current limits.
 async fn estimate(
     admin: &Admin,
     topics: &[Arc<Topic>],
-    level: Level,
+    level: Option<Level>,
     changes: &Changes<'_>,
 ) -> Result<BTreeMap<String, Expiring>, Error> {
     let lowered = lowered_limits(admin, level, changes).await?;
@@ -115,9 +126,9 @@ async fn estimate(
         by_limits.entry(*limits).or_default().push(topic);
         leaders.extend(topic.partitions.iter().filter_map(|it| it.leader));
     }
-    let (sizes, mut all) = (Sizes::request(admin, leaders).await, BTreeMap::new());
+    let (sizes, mut all) = (TotalSizes::request(admin, leaders).await, BTreeMap::new());
     for (limits, topics) in by_limits {
-        let offsets = Offsets::request(admin, &topics, limits.age_ms).await?;
+        let offsets = Offsets::request(admin, &topics, limits).await?;
         for topic in topics {
             let expiring = expiring(topic, limits, &offsets, &sizes);
             if expiring.records > 0 {
@@ -131,7 +142,7 @@ async fn estimate(
 
 async fn lowered_limits(
     admin: &Admin,
-    level: Level,
+    level: Option<Level>,
     changes: &Changes<'_>,
 ) -> Result<BTreeMap<String, Limits>, Error> {
     let mut found = BTreeMap::new();
@@ -147,26 +158,31 @@ async fn lowered_limits(
         for result in admin.cluster().ask_any(&request).await?.results {
             let name = &*result.resource_name;
             Error::check(result.error_code, || format!("topic {name}"), None)?;
-            let limits = changes.get(name).and_then(|it| lowered(&result.configs, level, it));
+            let limits = match level {
+                Some(level) => changes.get(name).and_then(|it| lowered(&result.configs, level, it)),
+                None => current(&result.configs),
+            };
             found.extend(limits.map(|limits| (name.to_owned(), limits)));
         }
     }
     Ok(found)
 }
 
-/// Of each partition: its start, its first record within the age limit, and its end.
-struct Offsets(BTreeMap<TopicPartition, [Option<u64>; 3]>);
+/// Of each partition: its start, its first record within the age limit, its end, and for a tiered
+/// one its first offset on the disk.
+struct Offsets(BTreeMap<TopicPartition, [Option<u64>; 4]>);
 
 impl Offsets {
-    async fn request(admin: &Admin, topics: &[&Topic], age_ms: Option<i64>) -> Result<Self, Error> {
+    async fn request(admin: &Admin, topics: &[&Topic], limits: Limits) -> Result<Self, Error> {
         let partitions = Vec::from_iter(topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|it| TopicPartition::new(&*topic.name, it.index))
         }));
-        let oldest = age_ms.map(|age| Timestamp::now().as_millisecond() - age).filter(|it| *it > 0);
+        let oldest =
+            limits.age_ms.map(|age| Timestamp::now().as_millisecond() - age).filter(|it| *it > 0);
         let kept = oldest.map_or(OffsetSpec::Beginning, OffsetSpec::Timestamp);
         let mut offsets = Self(BTreeMap::new());
-        for (index, spec) in [OffsetSpec::Beginning, kept, OffsetSpec::End].into_iter().enumerate()
-        {
+        let specs = [OffsetSpec::Beginning, kept, OffsetSpec::End].into_iter();
+        for (index, spec) in specs.chain(limits.is_tiered.then_some(EARLIEST_LOCAL)).enumerate() {
             let listed =
                 admin.cluster().list_offsets(partitions.clone(), spec, Isolation::ReadUncommitted);
             for (partition, found) in listed.await {
@@ -178,13 +194,17 @@ impl Offsets {
     }
 }
 
-fn expiring(topic: &Topic, limits: Limits, offsets: &Offsets, sizes: &Sizes) -> Expiring {
+fn expiring(topic: &Topic, limits: Limits, offsets: &Offsets, sizes: &TotalSizes) -> Expiring {
     let mut sum = Expiring { records: 0, total_records: 0, bytes: Some(0) };
     for partition in &topic.partitions {
         let key = TopicPartition::new(&*topic.name, partition.index);
-        let Some(&[Some(start), kept, Some(end)]) = offsets.0.get(&key) else { continue };
-        let size =
-            partition.leader.and_then(|id| sizes.of_replica(&topic.name, partition.index, id));
+        let Some(&[Some(start), kept, Some(end), local_start]) = offsets.0.get(&key) else {
+            continue;
+        };
+        let remote_count = local_start.unwrap_or(start).saturating_sub(start);
+        let is_size_whole = remote_count == 0 || sizes.has_both_tiers(topic, partition);
+        let size = sizes.of_partition(topic, partition).filter(|_| is_size_whole);
+        let by_tier = if limits.ends_tiering { remote_count } else { 0 };
         let count = end.saturating_sub(start);
         let by_size = match (limits.bytes, size) {
             (None, _) => 0,
@@ -193,7 +213,7 @@ fn expiring(topic: &Topic, limits: Limits, offsets: &Offsets, sizes: &Sizes) -> 
                 share(count, size.saturating_sub(limit.unsigned_abs()), size)
             }
         };
-        let records = kept.unwrap_or(end).saturating_sub(start).max(by_size);
+        let records = kept.unwrap_or(end).saturating_sub(start).max(by_size).max(by_tier);
         sum.records += records;
         sum.total_records += count;
         sum.bytes = sum.bytes.zip(size).map(|(sum, size)| sum + share(size, records, count));
@@ -210,11 +230,15 @@ fn share(amount: u64, part: u64, whole: u64) -> u64 {
 fn warning(topic: &str, limits: Limits, expiring: Expiring) -> String {
     let age = limits.age_ms.map(|ms| format!("{:#}", SignedDuration::from_millis(ms)));
     let size = limits.bytes.map(|it| format!("{} per partition", bytes(Some(it.unsigned_abs()))));
-    let limits = Vec::from_iter(age.into_iter().chain(size)).join(" and ");
+    let retention = Vec::from_iter(age.into_iter().chain(size)).join(" and ");
+    let cause = match (limits.ends_tiering, retention.is_empty()) {
+        (false, _) => format!("a retention of {retention}"),
+        (true, true) => "disabling tiered storage".into(),
+        (true, false) => format!("disabling tiered storage with a retention of {retention}"),
+    };
     let Expiring { records, total_records, bytes: size } = expiring;
     let size = size.map(|_| format!(" (about {})", bytes(size))).unwrap_or_default();
     format!(
-        "warning: a retention of {limits} deletes up to {records} of {total_records} \
-         records{size} of topic {topic}"
+        "warning: {cause} deletes up to {records} of {total_records} records{size} of topic {topic}"
     )
 }

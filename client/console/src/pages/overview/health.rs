@@ -1,5 +1,5 @@
-//! The result of `synod cluster health`. It examines every replica, which is too slow for a page
-//! of a large cluster. So it runs in the background for as long as a user watches.
+//! The findings of `synod doctor` about the cluster. They cover every replica, which is too slow
+//! for a page of a large cluster. So they are collected in the background while a user watches.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 
 use maud::{Markup, html};
 use synod_client::admin::Admin;
-use synod_client::cli::reports::Health;
-use synod_client::cli::{CommandLine, CommandOutput};
+use synod_client::cli::findings::{ClusterFindings, Finding, Status};
 use synod_client::{ClientConfig, Cluster};
-use tokio::sync::watch;
+use tokio::runtime::Handle;
+use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 
-use crate::pages::view::report_of;
+use super::attention::sentence;
 use crate::request::Request;
 use crate::sessions::User;
 use crate::ui::{self, Tone, format};
@@ -25,12 +25,15 @@ const FIRST_WAIT: Duration = Duration::from_millis(100);
 /// The shortest time between two checks.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// A check that takes longer than this no longer shows the previous result. The command itself
+/// A check that takes longer than this no longer shows the previous result. The check itself
 /// gives new topics and leaders five seconds to settle.
 const SLOW: Duration = Duration::from_secs(7);
 
 /// The checks end when no page has shown them for this long.
 const IDLE: Duration = Duration::from_secs(5);
+
+/// Most findings that are listed below the first line.
+const SHOWN: usize = 10;
 
 /// The running checks, by user: the result names only topics that the user may see.
 #[derive(Default)]
@@ -60,7 +63,7 @@ impl Check {
     pub(super) async fn banner(&self) -> Markup {
         self.shown.set(Instant::now());
         let _ = timeout(FIRST_WAIT, self.banner.subscribe().wait_for(Option::is_some)).await;
-        let waiting = || banner(Tone::Neutral, "Checking the cluster's health…", "", &[]);
+        let waiting = || banner(Tone::Neutral, "Checking the cluster's health…", html! {}, &[]);
         self.banner.borrow().clone().unwrap_or_else(waiting)
     }
 
@@ -70,10 +73,9 @@ impl Check {
             Ok(cluster) => Admin::new(cluster),
             Err(error) => return drop(self.banner.send_replace(Some(failed(error.to_string())))),
         };
-        let command = CommandLine::new("cluster health");
         while self.shown.get().elapsed() < IDLE {
             let started = Instant::now();
-            let mut run = std::pin::pin!(command.run(&admin));
+            let mut run = std::pin::pin!(collect(admin.clone()));
             let result = match timeout(SLOW, &mut run).await {
                 Ok(result) => result,
                 Err(_) => {
@@ -81,42 +83,66 @@ impl Check {
                     run.await
                 }
             };
-            self.banner.send_replace(Some(match result {
-                Ok(output) => verdict(&output),
-                Err(error) if error.output.text.is_empty() => failed(error.message),
-                Err(error) => verdict(&error.output),
-            }));
+            self.banner.send_replace(Some(result.map_or_else(failed, |it| verdict(&it))));
             sleep((4 * started.elapsed()).clamp(INTERVAL, IDLE)).await;
         }
     }
 }
 
-fn verdict(output: &CommandOutput) -> Markup {
-    let health = match report_of::<Health>(output) {
-        Ok(health) => health,
-        Err(problem) => return failed(problem.message),
-    };
-    let count = |count: usize, noun| format::counted(count as i64, noun);
-    let Health { problems, warnings, .. } = &*health;
-    match problems.split_first() {
-        Some((first, rest)) => banner(Tone::Bad, "Unhealthy:", first, &[rest, warnings].concat()),
-        None => {
-            let (brokers, partitions) =
-                (count(health.brokers, "broker"), count(health.partitions, "partition"));
-            let tone = if warnings.is_empty() { Tone::Good } else { Tone::Warning };
-            banner(tone, "Healthy:", &format!("{brokers} and {partitions}, all in sync"), warnings)
+/// Runs on another thread, because decoding the reports of many replicas would delay the pages.
+async fn collect(admin: Admin) -> Result<ClusterFindings, String> {
+    let runtime = Handle::current();
+    let (_waiting, dropped) = oneshot::channel::<()>();
+    let task = tokio::task::spawn_blocking(move || {
+        runtime.block_on(async {
+            tokio::select! {
+                biased;
+                _ = dropped => Err("the console is stopping".to_owned()),
+                found = ClusterFindings::collect(&admin) => found.map_err(|it| it.to_string()),
+            }
+        })
+    });
+    task.await.map_err(|error| error.to_string())?
+}
+
+fn verdict(findings: &ClusterFindings) -> Markup {
+    let all = findings.causes.iter().chain(&findings.others).filter(|it| !it.is_denied());
+    let mut listed = Vec::new();
+    for status in [Status::Problem, Status::Unknown, Status::Warning] {
+        listed.extend(all.clone().filter(|it| it.status == status));
+    }
+    match listed.split_first() {
+        Some((first, rest)) if first.status == Status::Problem => {
+            banner(Tone::Bad, "Unhealthy:", sentence(first), rest)
+        }
+        Some((first, rest)) if first.status == Status::Unknown => {
+            banner(Tone::Warning, "Health is unknown:", sentence(first), rest)
+        }
+        _ => {
+            let brokers = format::counted(findings.brokers as i64, "broker");
+            let partitions = format::counted(findings.partitions as i64, "partition");
+            let tone = if listed.is_empty() { Tone::Good } else { Tone::Warning };
+            let summary = html! { (brokers) " and " (partitions) ", all in sync" };
+            banner(tone, "Healthy:", summary, &listed)
         }
     }
 }
 
 fn failed(reason: String) -> Markup {
-    banner(Tone::Bad, "Health is unknown.", &reason, &[])
+    banner(Tone::Bad, "Health is unknown.", html! { (reason) }, &[])
 }
 
-fn banner(tone: Tone, state: &str, sentence: &str, details: &[String]) -> Markup {
+fn banner(tone: Tone, state: &str, summary: Markup, others: &[&Finding]) -> Markup {
     let content = html! {
-        p .health { strong { (state) } " " (sentence) }
-        @if !details.is_empty() { ul { @for detail in details { li .sentence { (detail) } } } }
+        p .health { strong { (state) } " " (summary) }
+        @if !others.is_empty() {
+            ul {
+                @for finding in others.iter().take(SHOWN) { li .sentence { (sentence(finding)) } }
+                @if others.len() > SHOWN {
+                    li { code { "synod doctor" } " lists " (others.len() - SHOWN) " more" }
+                }
+            }
+        }
     };
     ui::notice(tone, content)
 }

@@ -1,9 +1,12 @@
 //! The list of topics, and creating and deleting one.
 
+use std::collections::BTreeSet;
+
 use maud::{Markup, html};
 use synod_client::cli::CommandLine;
 use synod_client::cli::reports::ListedTopic;
 use synod_client::cluster::Metadata;
+use synod_client::wire::queues::TopicRole;
 
 use super::{health, lines, topic_link};
 use crate::action::Action;
@@ -17,7 +20,10 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     let command = CommandLine::new("topic list");
     let command = if has_internal { command.flag("internal") } else { command };
     let cluster = request.cluster().await?;
-    let topics = report_of::<Vec<ListedTopic>>(&request.run(&command).await?)?;
+    let report = request.run(&command).await?;
+    let all = report_of::<Vec<ListedTopic>>(&report)?;
+    let helpers = if has_internal { BTreeSet::new() } else { helper_topics(&request).await? };
+    let topics = Vec::from_iter(all.iter().filter(|it| !helpers.contains(&it.name)));
     // The command has just refreshed it.
     let metadata = cluster.metadata();
     let advice = html! {
@@ -33,10 +39,28 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
             a .button href=(request.link_with(&[("internal", switch)])) { (label) " internal topics" }
             a .button href="deleted-topics" { "Deleted topics" }
         }
-        (ui::live("topics", table.rows(topics.iter().map(|it| row(it, &metadata)).collect())))
+        (ui::live("topics", html! {
+            (table.rows(topics.iter().map(|it| row(it, &metadata)).collect()))
+            @if topics.len() < all.len() {
+                p {
+                    "The topics for delayed jobs and dead letters are on the pages of their "
+                    a href="queues" { "queues" } "."
+                }
+            }
+        }))
     };
     let tools = ui::dialog(&request, "Create topic", create_form(&request));
     Ok(Page::new("topics", "Topics", body).tools(tools).live(5).into())
+}
+
+/// The topics for delayed jobs, and those that queues have created for their dead letters.
+async fn helper_topics(request: &Request) -> Result<BTreeSet<String>, Problem> {
+    let queues = request.admin().await?.queue_definitions(None).await.unwrap_or_default();
+    let topics = queues.into_values().flat_map(|it| it.topics);
+    let helpers = topics.filter(|it| {
+        it.role == TopicRole::Delayed || (it.role == TopicRole::DeadLetters && it.owned)
+    });
+    Ok(helpers.map(|it| it.name).collect())
 }
 
 fn row(topic: &ListedTopic, metadata: &Metadata) -> Vec<Cell> {
@@ -47,7 +71,7 @@ fn row(topic: &ListedTopic, metadata: &Metadata) -> Vec<Cell> {
         status.map_or(Cell::text(""), |(tone, label)| Cell::badge(tone, label)),
         Cell::number(signed(topic.partitions)),
         Cell::number(signed(topic.replicas)),
-        Cell::bytes(topic.size.and_then(signed)),
+        Cell::bytes(topic.total_size.and_then(signed)),
     ]
 }
 

@@ -1,9 +1,10 @@
 //! Producing a record from a form, and producing a stored record again.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use maud::{Markup, html};
 use serde_json::{Value, json};
-use synod_client::cli::records::{size_of, write_record};
-use synod_client::cli::{CommandLine, escaped_json};
+use synod_client::cli::records::{Encoding, Part, size_of, write_record};
+use synod_client::cli::{CommandLine, EncodeOptions, escaped_json};
 use synod_client::consumer::ConsumerRecord;
 
 use super::{content, lines, record, record_link, topic_link};
@@ -38,6 +39,8 @@ pub(super) fn form(request: &Request, topic: &str, record: Option<&ConsumerRecor
             .value(text(record.and_then(|it| it.value.as_deref()))).area())
         (Field::new("tombstone", "Send a null value (a tombstone)")
             .value(if is_tombstone { "true" } else { "" }).checkbox())
+        (Field::new("encode", "Encode the JSON with the topic's schemas").checkbox())
+        (Field::new("subject", "Subject of the value").placeholder(&format!("{topic}-value")).text())
         (Field::new("headers", "Headers").hint("One NAME=VALUE on each line.")
             .value(headers.collect::<String>()).area())
     };
@@ -86,6 +89,17 @@ pub(crate) async fn produce(request: Request) -> Result<Response, Problem> {
             line[field] = given;
         }
     }
+    let mut options = EncodeOptions::default();
+    options.encode = params.flag("encode");
+    options.value_subject = params.get("subject").map(|subject| subject.trim().into());
+    let sent = encoded(&request, name, &options, line.clone()).await?;
+    let mut command = with_json(name);
+    if options.encode {
+        command = command.flag("encode");
+    }
+    if let Some(subject) = &options.value_subject {
+        command = command.option("value-subject", subject);
+    }
     let line = line.to_string();
     let source = match line.len() {
         ..=MAX_QUOTED_SIZE => {
@@ -93,7 +107,31 @@ pub(crate) async fn produce(request: Request) -> Result<Response, Problem> {
         }
         _ => "cat record.json".into(),
     };
-    write(&request, name, line, &source).await
+    write(&request, name, sent.to_string(), format!("{source} | {}", request.shown(&command))).await
+}
+
+/// The line with its key and its value in the formats of their subjects.
+async fn encoded(
+    request: &Request,
+    topic: &str,
+    options: &EncodeOptions,
+    mut line: Value,
+) -> Result<Value, Problem> {
+    let encoding = Encoding::new(request.admin().await?, topic, options)
+        .await
+        .map_err(Problem::bad_request)?;
+    for part in [Part::Key, Part::Value].into_iter().filter(|part| encoding.covers(*part)) {
+        if let Some(text) = line[part.name()].as_str() {
+            let bytes =
+                encoding.encode(part, text.to_owned().into()).map_err(Problem::bad_request)?;
+            line[part.name()] = json!({"base64": BASE64_STANDARD.encode(bytes)});
+        }
+    }
+    Ok(line)
+}
+
+fn with_json(topic: &str) -> CommandLine {
+    CommandLine::new("produce").arg(topic).flag("json")
 }
 
 pub(crate) async fn again(request: Request) -> Result<Response, Problem> {
@@ -112,21 +150,23 @@ pub(crate) async fn again(request: Request) -> Result<Response, Problem> {
         request.shown(&record::command(&record, false)),
         dropped.join(", .")
     );
-    write(&request, target, line.to_string(), &source).await
+    write(
+        &request,
+        target,
+        line.to_string(),
+        format!("{source} | {}", request.shown(&with_json(target))),
+    )
+    .await
 }
 
-/// `source` is a command that prints the line.
+/// `command` does the same in a terminal.
 async fn write(
     request: &Request,
     topic: &str,
     line: String,
-    source: &str,
+    command: String,
 ) -> Result<Response, Problem> {
     let receipts = records::produce(request, topic, None, &line.into(), None).await?;
-    let command = format!(
-        "{source} | {}",
-        request.shown(&CommandLine::new("produce").arg(topic).flag("json"))
-    );
     let notice = html! {
         @for (receipt, _) in &receipts {
             @let (partition, offset) = (receipt.partition, receipt.offset.unwrap_or_default());

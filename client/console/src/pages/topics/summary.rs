@@ -32,7 +32,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
         TopicFeatures::load(&admin),
     );
     // The user may lack the permission for any of them.
-    let size = listed.ok().and_then(|it| signed(it.report.first()?.size?));
+    let size = listed.ok().and_then(|it| signed(it.report.first()?.total_size?));
     let (configs, (all, recent)) = (configs.unwrap_or_default(), counts.unzip());
     let (features, (tone, state)) = (features.of(name, &configs), health(&topic.partitions));
     let values = [

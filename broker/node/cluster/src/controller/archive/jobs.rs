@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use synod_wire::backup::{JobState, JobStatus};
 
-use super::{Records, changed, rejected};
+use super::{Records, changed, distrust_objects, rejected};
 use crate::controller::ControllerContext;
 use crate::controller::create_topics::{
     check_name, check_partition_limits, partition_records, place,
@@ -15,7 +15,7 @@ use crate::metadata::archive::{ArchiveChange, Backup, Job, Task};
 use crate::metadata::image::ConfigMap;
 use crate::metadata::record::ConfigScope;
 use crate::metadata::{
-    AdminError, MetadataImage, MetadataRecord, TopicId, TopicImage, is_internal,
+    AdminError, CLAIMS_LEVEL, MetadataImage, MetadataRecord, TopicId, TopicImage, is_internal,
 };
 
 /// All backups are in one record of a metadata snapshot.
@@ -36,6 +36,8 @@ pub enum JobStep {
     RevealTopics(Vec<TopicId>),
     /// Restores users, ACLs, settings or mirrors.
     Apply(Vec<MetadataRecord>),
+    /// Has the topic defaults of the old cluster.
+    PauseRetention(ConfigMap),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,12 +63,9 @@ pub(super) fn begin(image: &MetadataImage, task: &Task, context: &ControllerCont
         }
         None => {}
     }
-    let (mut origin, mut generation) = (state.origin.clone(), state.generation);
+    let mut origin = state.origin.clone();
     match task {
-        Task::Backup { name, is_full, .. } => {
-            check_backup_name(image, name)?;
-            generation += u64::from(*is_full);
-        }
+        Task::Backup { name, .. } => check_backup_name(image, name)?,
         Task::RestoreCluster(it) if origin.as_ref() == Some(&it.info.name) => return Ok(Vec::new()),
         Task::RestoreCluster(Backup { info, .. }) => {
             if origin.replace(info.name.clone()).is_some() || image.stored_partition_count() > 0 {
@@ -85,8 +84,19 @@ pub(super) fn begin(image: &MetadataImage, task: &Task, context: &ControllerCont
     }
     let (id, started_ms) = (image.end(), context.now.wall_ms);
     let status = JobStatus { id, title: task.title(), started_ms, ..JobStatus::default() };
-    let job = Some(Job { task: task.clone(), status, holds_compaction: false });
-    Ok(vec![changed(image, |it| (it.job, it.origin, it.generation) = (job, origin, generation))])
+    let is_yielding = must_yield(image, &status, context);
+    Ok(vec![changed(image, |state| {
+        state.job = Some(Job { task: task.clone(), status, holds_compaction: false, is_yielding });
+        state.origin = origin;
+        if matches!(task, Task::Backup { is_full: true, .. }) {
+            distrust_objects(image, state);
+        }
+    })])
+}
+
+/// The service comes first: a backup must not fill the disks by holding back deletions.
+fn must_yield(image: &MetadataImage, status: &JobStatus, context: &ControllerContext) -> bool {
+    image.has_level(CLAIMS_LEVEL) && (status.problem.is_some() || context.disks.has_low_disk())
 }
 
 fn check_backup_name(image: &MetadataImage, name: &str) -> Result<(), AdminError> {
@@ -114,7 +124,7 @@ pub(super) fn running(image: &MetadataImage, id: u64) -> Result<Job, AdminError>
 }
 
 fn has_made_backup(image: &MetadataImage, id: u64) -> bool {
-    image.catalog().backups.iter().any(|it| it.info.id == id)
+    image.catalog().backup(id).is_some()
 }
 
 pub(super) fn step(
@@ -127,7 +137,11 @@ pub(super) fn step(
     let set = |job| vec![changed(image, |it| it.job = Some(job))];
     Ok(match step {
         JobStep::Report(status) if status.state != JobState::Running => end(image, status.clone()),
-        JobStep::Report(status) => set(Job { status: status.clone(), ..job }),
+        JobStep::Report(status) => {
+            let is_yielding = must_yield(image, status, context);
+            let next = Job { status: status.clone(), is_yielding, ..job.clone() };
+            if next == job { Vec::new() } else { set(next) }
+        }
         JobStep::HoldCompaction(holds) => set(Job { holds_compaction: *holds, ..job }),
         JobStep::AddBackup(_) if has_made_backup(image, id) => Vec::new(),
         JobStep::AddBackup(backup) => vec![ArchiveChange::BackupAdded(backup.clone()).into()],
@@ -139,6 +153,9 @@ pub(super) fn step(
             hidden.map(|it| MetadataRecord::TopicUndeleted { topic: it.id }).collect()
         }
         JobStep::Apply(records) => records.clone(),
+        JobStep::PauseRetention(defaults) => {
+            vec![changed(image, |it| it.retention_pause = Some(defaults.clone()))]
+        }
     })
 }
 
@@ -151,11 +168,11 @@ pub(super) fn cancel(image: &MetadataImage, id: u64) -> Records {
     Ok(end(image, JobStatus { state: JobState::Failed, problem, ..status }))
 }
 
-/// A failed job leaves neither a backup nor a part of a topic.
+/// A failed job leaves no part of a topic, and no backup unless it has finished a partial one.
 fn end(image: &MetadataImage, status: JobStatus) -> Vec<MetadataRecord> {
     let partial = image.restoring_topics().map(|it| MetadataRecord::TopicDeleted { topic: it.id });
     let mut records = Vec::from_iter(partial);
-    if status.state == JobState::Failed && has_made_backup(image, status.id) {
+    if status.state == JobState::Failed && !status.partial && has_made_backup(image, status.id) {
         records.push(ArchiveChange::BackupDeleted(status.id).into());
     }
     records.push(changed(image, |it| {

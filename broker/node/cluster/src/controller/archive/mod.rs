@@ -11,9 +11,11 @@ pub(super) use settings::check_tiering;
 
 use super::ControllerContext;
 use super::draft::Draft;
-use crate::metadata::archive::{ArchiveChange, ArchiveState, Archived, ObjectRef, Task};
+use crate::metadata::archive::{
+    ArchiveChange, ArchiveState, Archived, CleanupState, ObjectRef, Task,
+};
 use crate::metadata::{
-    ARCHIVE_LEVEL, AdminError, AdminErrorKind, MetadataImage, MetadataRecord, TopicId,
+    ARCHIVE_LEVEL, AdminError, AdminErrorKind, CLAIMS_LEVEL, MetadataImage, MetadataRecord, TopicId,
 };
 use crate::planted::{PlantedBug, is_planted};
 
@@ -37,7 +39,42 @@ pub enum ArchiveRequest {
     },
     Cancel(u64),
     DeleteBackup(u64),
+    /// Adopts a cluster that has published no claims.
     Adopt(String),
+    /// Adopts a cluster whose last claims have this number.
+    AdoptClaims(String, u64),
+    /// Allocates a number for this cluster's next claims, which is higher than this one.
+    NumberClaims(u64),
+    /// The result of a cleanup by the controller of that round.
+    SetCleanup {
+        round: u32,
+        state: CleanupState,
+    },
+    /// The result of reading a backup.
+    SetVerified {
+        backup: u64,
+        is_intact: bool,
+    },
+    ResumeRetention,
+}
+
+impl ArchiveRequest {
+    /// The cluster version that it needs.
+    fn level(&self) -> u16 {
+        match self {
+            Self::AdoptClaims(..)
+            | Self::NumberClaims(_)
+            | Self::SetCleanup { .. }
+            | Self::SetVerified { .. }
+            | Self::ResumeRetention => CLAIMS_LEVEL,
+            Self::Begin(task)
+                if matches!(**task, Task::RestoreTopic { skips_corrupt: true, .. }) =>
+            {
+                CLAIMS_LEVEL
+            }
+            _ => ARCHIVE_LEVEL,
+        }
+    }
 }
 
 pub(super) fn handle(
@@ -45,9 +82,10 @@ pub(super) fn handle(
     request: &ArchiveRequest,
     context: &ControllerContext,
 ) -> Records {
-    if !image.has_level(ARCHIVE_LEVEL) {
+    let level = request.level();
+    if !image.has_level(level) {
         return Err(rejected(format!(
-            "The object store needs cluster version {ARCHIVE_LEVEL}; run `synod cluster upgrade`."
+            "This use of the object store needs cluster version {level}; run `synod cluster upgrade`."
         )));
     }
     let mut draft = Draft::new(image);
@@ -64,7 +102,9 @@ pub(super) fn handle(
         }
         ArchiveRequest::SetMarker(old, new) => set_marker(image, old.as_ref(), new)?,
         ArchiveRequest::Begin(task) => jobs::begin(image, task, context)?,
-        ArchiveRequest::Step { round, .. } if image.controller_round() != Some(*round) => {
+        ArchiveRequest::Step { round, .. } | ArchiveRequest::SetCleanup { round, .. }
+            if image.controller_round() != Some(*round) =>
+        {
             return Err(rejected("Another controller has taken over the job."));
         }
         ArchiveRequest::Step { job, step, .. } => jobs::step(image, *job, step, context)?,
@@ -77,10 +117,27 @@ pub(super) fn handle(
             let catalog = image.catalog();
             let is_last =
                 catalog.backups.iter().all(|it| it.info.id == *id) && !catalog.is_backing_up();
-            let discard = changed(image, |it| it.generation += u64::from(is_last));
+            let discard = changed(image, |state| {
+                state.generation += u64::from(is_last);
+                state.corrupt_backups.remove(id);
+            });
             vec![ArchiveChange::BackupDeleted(*id).into(), discard]
         }
         ArchiveRequest::Adopt(id) => vec![changed(image, |it| it.adopted.extend([id.clone()]))],
+        ArchiveRequest::AdoptClaims(id, number) => vec![changed(image, |state| {
+            state.adopted.insert(id.clone());
+            state.adopted_claims.insert(id.clone(), *number);
+        })],
+        ArchiveRequest::NumberClaims(last) => vec![changed(image, |state| {
+            state.claims_number = state.claims_number.max(*last).saturating_add(1);
+        })],
+        ArchiveRequest::SetCleanup { state, .. } => {
+            vec![changed(image, |it| it.cleanup = state.clone())]
+        }
+        ArchiveRequest::SetVerified { backup, is_intact } => {
+            Vec::from_iter(set_verified(image, *backup, *is_intact))
+        }
+        ArchiveRequest::ResumeRetention => vec![changed(image, |it| it.retention_pause = None)],
     })?;
     Ok(draft.finish(false))
 }
@@ -117,9 +174,38 @@ fn set_marker(image: &MetadataImage, old: Option<&ObjectRef>, new: &ObjectRef) -
             old.name
         )));
     }
-    Ok(vec![changed(image, |it| {
-        (it.marker, it.generation) = (Some(new.clone()), it.generation + u64::from(old.is_some()));
+    Ok(vec![changed(image, |state| {
+        state.marker = Some(new.clone());
+        state.generation += u64::from(old.is_some());
+        state.cleanup = CleanupState::default();
     })])
+}
+
+fn set_verified(image: &MetadataImage, id: u64, is_intact: bool) -> Option<MetadataRecord> {
+    let info = &image.catalog().backup(id)?.info;
+    Some(changed(image, |state| {
+        if is_intact {
+            state.corrupt_backups.remove(&id);
+            if info.scheduled && info.lacks.is_none() {
+                state.intact_backup = state.intact_backup.max(Some(id));
+            }
+            return;
+        }
+        state.corrupt_backups.insert(id);
+        state.intact_backup.take_if(|it| *it == id);
+        // The next backup shares no unchecked object with one from before the last repair.
+        if id >= state.repair_id {
+            distrust_objects(image, state);
+        }
+    }))
+}
+
+/// Tiered partitions check their objects now, and the next backup uploads all others again.
+fn distrust_objects(image: &MetadataImage, state: &mut ArchiveState) {
+    state.generation += 1;
+    if image.has_level(CLAIMS_LEVEL) {
+        state.repair_id = image.end();
+    }
 }
 
 fn changed(image: &MetadataImage, change: impl FnOnce(&mut ArchiveState)) -> MetadataRecord {

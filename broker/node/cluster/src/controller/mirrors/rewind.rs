@@ -8,9 +8,10 @@ use std::sync::Arc;
 use synod_wire::mirror::MirrorState;
 
 use super::{Records, refused};
+use crate::controller::create_topics::create_topics_with_any_names;
 use crate::controller::draft::Draft;
 use crate::controller::request::{CreateTopics, NewTopic, TopicRef};
-use crate::controller::{ControllerContext, create_topics, delete_topics};
+use crate::controller::{ControllerContext, delete_topics};
 use crate::metadata::mirror::{MirrorChange, MirroredPartition};
 use crate::metadata::{MetadataImage, TopicId};
 
@@ -35,8 +36,11 @@ pub(super) fn rewind(
         configs: topic.configs.iter().map(|(name, it)| (name.clone(), Some(it.clone()))).collect(),
         ..NewTopic::with_defaults(new, &*topic.name)
     }];
-    let (mut records, mut outcomes) =
-        create_topics(draft.image(), &CreateTopics { topics, validate_only: false }, context);
+    let (mut records, mut outcomes) = create_topics_with_any_names(
+        draft.image(),
+        &CreateTopics { topics, validate_only: false },
+        context,
+    );
     outcomes.pop().transpose()?;
     records.push(MirrorChange::TopicSet(new, mirrored).into());
     for (index, offsets) in (0..).zip(divergent) {

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use synod_wire::mirror::MirrorState as State;
 
 use super::{Records, SourceTopic, set};
+use crate::controller::create_topics::create_topics_with_any_names;
 use crate::controller::operations::refused;
 use crate::controller::request::{AlterSecurity, CreateTopics, Outcomes};
-use crate::controller::{ControllerContext, alter_security, create_topics};
+use crate::controller::{ControllerContext, alter_security};
 use crate::metadata::mirror::{
     Mirror, MirrorChange, MirroredPartition, MirroredTopic, SourceWatch,
 };
@@ -29,7 +30,7 @@ pub(super) fn add_topics(
     }
     let new = topics.iter().filter(|it| it.shared.is_none()).map(|it| it.topic.clone());
     let request = CreateTopics { topics: new.collect(), validate_only: false };
-    let (mut records, created) = create_topics(image, &request, context);
+    let (mut records, created) = create_topics_with_any_names(image, &request, context);
     let mut created = created.into_iter();
     let outcomes = topics.iter().map(|SourceTopic { topic, source_id, shared, epochs }| {
         match shared {

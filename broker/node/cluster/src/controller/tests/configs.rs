@@ -20,14 +20,14 @@ fn on(resource: ConfigResource, changes: Vec<ConfigChange>) -> ResourceChange {
 }
 
 impl Cluster {
-    fn alter(&mut self, resources: Vec<ResourceChange>) -> Outcomes<()> {
+    pub(super) fn alter(&mut self, resources: Vec<ResourceChange>) -> Outcomes<()> {
         let request = AlterConfigs { resources, validate_only: false };
         let (records, outcomes) = alter_configs(&self.image, &request, &self.context);
         self.take(records);
         outcomes
     }
 
-    fn own(&self, name: &str) -> BTreeMap<String, String> {
+    pub(super) fn own(&self, name: &str) -> BTreeMap<String, String> {
         self.image.topic(name).unwrap().configs.clone()
     }
 }

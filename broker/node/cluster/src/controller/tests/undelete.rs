@@ -7,6 +7,7 @@ use super::*;
 use crate::controller::disks::Disks;
 use crate::controller::request::{CreatePartitions, MorePartitions, TopicRef};
 use crate::controller::undelete::{Purger, purge, undelete};
+use crate::metadata::archive::{ArchiveChange, Archived, Extent};
 use crate::metadata::image::Salvage;
 use crate::metadata::mirror::{MirrorChange, MirroredTopic, SourceWatch};
 use crate::state_log::StateMachine;
@@ -29,7 +30,7 @@ impl Cluster {
 
     /// The names of the deleted topics that a check leaves.
     fn left_by(&mut self, purger: &mut Purger, tick: u64) -> String {
-        self.take(purger.check(tick, &self.image, &self.context));
+        self.take(purger.check(tick, &self.image, &self.context, &[].into()));
         self.image.deleted_topics().map(|it| &*it.name).collect()
     }
 }
@@ -82,6 +83,28 @@ fn the_oldest_topics_are_purged_by_age_at_the_partition_limit_and_for_space() {
     assert_eq!(cluster.left_by(purger, 200), "abcd");
     cluster.context.disks = Disks::of(1000, &[5]);
     assert_eq!([300, 301, 400].map(|tick| cluster.left_by(purger, tick)), ["abc", "abc", "a"]);
+}
+
+#[test]
+fn low_disk_purges_a_tiered_topic_last_and_only_if_that_frees_space() {
+    for (local_size, is_purged) in [(None, false), (Some(0), false), (Some(1 << 20), true)] {
+        let mut cluster = Cluster::at_version(8, &["tiered", "plain"]);
+        let id = cluster.image.topic_id("tiered").unwrap();
+        let root = Some(Extent { end: 9, ..Extent::default() });
+        let archived = Archived { version: 1, is_tiered: true, root, ..Archived::default() };
+        cluster.take(vec![ArchiveChange::PartitionSet(id, 0, Arc::new(archived)).into()]);
+        for (name, free) in [("tiered", 5), ("plain", 50)] {
+            cluster.context.disks = Disks::of(1000, &[free]);
+            cluster.delete_named(name);
+        }
+        let sizes = local_size.map(|it| (id.partition(0), it)).into_iter().collect();
+        let are_purged = [50, 5, 5].map(|free| {
+            cluster.context.disks = Disks::of(1000, &[free]);
+            cluster.take(Purger::default().check(0, &cluster.image, &cluster.context, &sizes));
+            cluster.image.deleted_topic(id).is_none()
+        });
+        assert_eq!(are_purged, [false, false, is_purged], "{local_size:?}");
+    }
 }
 
 #[test]

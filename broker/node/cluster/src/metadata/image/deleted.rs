@@ -15,10 +15,23 @@ const NAME_TAKEN: &str = "a topic with that name already exists";
 pub(in crate::metadata) const DELETED_SUFFIX: &str = "(deleted)";
 
 impl TopicImage {
+    /// Whether only the topic's current retention and compaction may delete its records.
+    #[must_use]
+    pub fn has_record_protection(&self) -> bool {
+        self.configs.get(synod_wire::protection::RECORD_PROTECTION).is_some_and(|it| it == "true")
+    }
+
     /// Whether it is soft-deleted.
     #[must_use]
     pub fn is_deleted(&self) -> bool {
         self.deleted_ms.is_some()
+    }
+
+    /// Whether objects in the store are a part of its log.
+    #[must_use]
+    pub fn has_tiered_records(&self) -> bool {
+        let mut archived = self.partitions.iter().filter_map(|it| it.archived.as_ref());
+        archived.any(|it| it.is_tiered && it.root.is_some())
     }
 
     /// Its name in messages, which distinguishes it from a new topic of the same name.

@@ -47,9 +47,15 @@ impl MetadataImage {
         self.groups.by_group.keys()
     }
 
-    /// Bytes of memory that all group configs take.
+    /// Bytes of memory that all group configs and queues take.
     #[must_use]
     pub fn group_configs_size(&self) -> u64 {
-        self.groups.size
+        self.groups.size + self.queues.live_size
+    }
+
+    /// Bytes of memory that the deleted queues take.
+    #[must_use]
+    pub fn deleted_queues_size(&self) -> u64 {
+        self.queues.deleted_size
     }
 }

@@ -50,7 +50,9 @@ impl Salvage {
                 self.has_version = true;
                 let known = std::mem::take(image);
                 image.begin_with(cluster)?;
-                (image.security, image.groups) = (known.security, known.groups);
+                image.security = known.security;
+                image.groups = known.groups;
+                image.queues = known.queues;
                 let mut kept = known.topics.values().filter(|it| !cluster.deleted.contains(&it.id));
                 return kept.try_for_each(|topic| image.restore_topic(topic));
             }
@@ -76,6 +78,10 @@ impl Salvage {
             MetadataRecord::ProducerIdsAllocated { end, .. } => {
                 image.producer_id_end = *end;
                 return Ok(());
+            }
+            // The record that deleted the queue is lost.
+            MetadataRecord::GroupConfigured { group, .. } if image.queue(group).is_some() => {
+                image.set_queue(group, None, None);
             }
             MetadataRecord::SnapshotEnded => return Ok(()),
             _ => {}

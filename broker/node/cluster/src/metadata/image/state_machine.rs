@@ -35,7 +35,7 @@ impl StateMachine for MetadataImage {
         Ok(MetadataRecord::decode(value)?)
     }
 
-    /// The cluster, then each topic, user, ACL, quota and group with configs, then the end.
+    /// The cluster, then each topic, user, ACL, quota, group with configs and queue, then the end.
     fn parts(&self) -> Option<Parts<MetadataImage>> {
         let cluster: Restate<Self> = Box::new(|now| {
             let begun = |cluster| MetadataRecord::SnapshotBegun { cluster: Box::new(cluster) };
@@ -56,19 +56,23 @@ impl StateMachine for MetadataImage {
         let groups = groups.into_iter().map(|group| -> Restate<Self> {
             Box::new(move |now| {
                 let configs = now.group_configs(&group).clone();
-                vec![MetadataRecord::GroupConfigured { group: group.to_string(), configs }]
+                let record = MetadataRecord::GroupConfigured { group: group.to_string(), configs };
+                Vec::from_iter(now.queue(&group).is_none().then_some(record))
             })
         });
+        let queues = self.queue_names().into_iter().map(|name| -> Restate<Self> {
+            Box::new(move |now| vec![now.queue_record(&name, now.queue(&name).cloned())])
+        });
         let end: Restate<Self> = Box::new(|_| vec![MetadataRecord::SnapshotEnded]);
-        Some(Box::new(
-            [cluster].into_iter().chain(topics).chain(security).chain(groups).chain([end]),
-        ))
+        let parts = [cluster].into_iter().chain(topics).chain(security).chain(groups);
+        Some(Box::new(parts.chain(queues).chain([end])))
     }
 
     fn snapshot_size(&self) -> u64 {
         let topic_count = self.topic_count() + self.deleted_names.size();
         let topics = topic_count * TOPIC_SIZE + self.stored_partition_count() * PARTITION_SIZE;
-        topics as u64 + (self.security.size() + self.group_configs_size()) / MEMORY_FACTOR
+        let others = self.security.size() + self.group_configs_size() + self.deleted_queues_size();
+        topics as u64 + others / MEMORY_FACTOR
     }
 
     fn replay_cost(&self, record: &MetadataRecord) -> u64 {

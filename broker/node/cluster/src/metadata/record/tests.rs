@@ -4,6 +4,7 @@ use synod_wire::security::ScramMechanism::Sha256;
 
 use super::*;
 use crate::metadata::PartitionImage;
+use crate::metadata::queue::{MoveStatus, MoveTask, Progress};
 
 fn topic() -> TopicId {
     TopicId::from_bytes(*b"0123456789abcdef")
@@ -134,7 +135,35 @@ fn every_kind() -> Vec<MetadataRecord> {
         MetadataRecord::LeadersPinned { topic, partitions: 0..2 },
         MetadataRecord::LeadersUnpinned { topic },
         MetadataRecord::RoundsRetired { name: "t".into(), round: 2 },
+        queue_changed(topic),
     ]
+}
+
+fn queue_changed(topic: TopicId) -> MetadataRecord {
+    let configs = [("share.ordering", "key"), ("sqs.tags", r#"{"a":"b"}"#)];
+    let configs = configs.map(|(name, value)| (name.into(), value.into())).into();
+    let queue = QueueImage::new("q.fifo", ["t".into()].into(), configs);
+    let task = MoveTask {
+        id: "m".into(),
+        destination: None,
+        rate: Some(5),
+        user: "alice".into(),
+        host: [127, 0, 0, 1].into(),
+        started_ms: 7,
+        total_count: 2,
+        moved_count: 1,
+        status: MoveStatus::Failed("reason".into()),
+    };
+    let live = QueueImage { owned: [topic].into(), moves: vec![task], ..queue.clone() };
+    let deleted = DeletedQueue {
+        queue: Arc::new(queue),
+        deleted_ms: 9,
+        topics: vec![topic],
+        progress: [(topic, vec![Progress { finished: vec![0..2, 3..4], end: 5 }])].into(),
+        has_left_configs: false,
+    };
+    let name = live.name.clone();
+    MetadataRecord::QueueChanged { name, queue: Some(live.into()), deleted: Some(deleted.into()) }
 }
 
 #[test]

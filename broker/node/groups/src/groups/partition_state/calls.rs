@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
+use synod_cluster::metadata::TopicId;
 use synod_log::key::PartitionKey;
 use synod_replica::calls::{Call, Calls};
 
+use super::pages::WritePages;
 use super::record::PartitionState;
 use super::request::{
-    PeekState, ReadState, StateError, StateRead, StateRequest, States, WriteState,
+    PeekState, ReadState, StateChange, StateError, StateRead, StateRequest, States, WriteState,
 };
 use crate::groups::error::GroupError;
 use crate::groups::request::{GroupRequest, Reply};
@@ -25,6 +27,15 @@ impl Call for ReadState {
 
 impl Call for WriteState {
     const KIND: i16 = -11;
+    type Response = Result<(), StateError>;
+
+    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
+        calls.serve(key, GroupRequest::State(StateRequest::Write(self.into(), reply)));
+    }
+}
+
+impl Call for WritePages {
+    const KIND: i16 = -42;
     type Response = Result<(), StateError>;
 
     fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
@@ -55,6 +66,53 @@ impl Call for ReadTopics {
             Some(states.ok()?.keys().map(|key| key.topic).collect())
         });
         calls.serve(key, GroupRequest::State(StateRequest::Describe(self.0.into(), reply)));
+    }
+}
+
+/// Asks a coordinator who uses a group id. It needs cluster version 9.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ReadUse(pub String);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum GroupUse {
+    /// There is no such group, or it is a share group without members.
+    Unused,
+    ByWorkers,
+    /// It is not a share group.
+    ByConsumers,
+}
+
+impl Call for ReadUse {
+    const KIND: i16 = -44;
+    type Response = Option<GroupUse>;
+
+    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
+        calls.serve(
+            key,
+            GroupRequest::State(StateRequest::Use(self.0.into(), reply.map(Result::ok))),
+        );
+    }
+}
+
+/// Deletes the share group of a deleted queue, but for its states of some topics. A group with
+/// members stays as it is. It needs cluster version 9.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct DropStates {
+    pub group: String,
+    pub kept: Vec<TopicId>,
+}
+
+impl Call for DropStates {
+    const KIND: i16 = -45;
+    type Response = Option<()>;
+
+    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
+        let reply = reply.map(|result: Result<States, GroupError>| {
+            matches!(result, Ok(_) | Err(GroupError::GroupNotFound | GroupError::NotEmpty))
+                .then_some(())
+        });
+        let change = StateRequest::Change(self.group.into(), StateChange::Keep(self.kept), reply);
+        calls.serve(key, GroupRequest::State(change));
     }
 }
 

@@ -56,7 +56,9 @@ pub(super) fn copy(
         Some(known) if known.round == 0 && known.sequence > number => (Vec::new(), true),
         _ => {
             let next = StoredState { round: 0, epoch, sequence: number, state: Some(state) };
-            (vec![StateRecord::of(&key.group, key.partition_key(), Some(next))], true)
+            let partition = key.partition_key();
+            let pages = facts.into_iter().flat_map(|it| it.page_deletions(&key.group, partition));
+            (pages.chain([StateRecord::of(&key.group, partition, Some(next))]).collect(), true)
         }
     })
 }

@@ -1,8 +1,8 @@
 //! The durable state of services that run on user partitions: share partitions and schedules.
 //!
 //! The coordinator of a group stores one value for each of the group's partitions, and does not
-//! interpret its bytes. The partition's leader reads the value once and then overwrites it. Three
-//! numbers keep a late write from undoing a newer one:
+//! interpret its bytes. The partition's leader reads the value once and then overwrites it, or the
+//! pages that follow a large one. Three numbers keep a late write from undoing a newer one:
 //!
 //! * the *round* of the partition's leader: a read fences the writers of all earlier rounds;
 //! * the *epoch*, which is new whenever the state is created or reset;
@@ -11,14 +11,19 @@
 mod added;
 mod calls;
 mod copied;
+mod pages;
+mod readers;
 mod record;
 mod reminders;
 mod request;
 mod rules;
 mod service;
 
-pub use calls::{ReadOffsets, ReadTopics};
+pub use calls::{DropStates, GroupUse, ReadOffsets, ReadTopics, ReadUse};
 pub use copied::CopyState;
+pub(super) use pages::Pages;
+pub use pages::{PageRecord, WritePages};
+pub use readers::{GroupsSnapshot, ReadPositions, Readers};
 pub use record::{PartitionState, StateCounts, StateRecord, StoredState};
 pub(super) use reminders::Reminders;
 pub use reminders::ResumeDeadLetters;
@@ -31,7 +36,7 @@ pub(super) use rules::deletions;
 /// The group under which schedules store their progress. Clients can neither use nor see it.
 pub const SCHEDULE_GROUP: &str = "\0schedule";
 
-/// The most bytes of [`PartitionState::data`].
+/// The most bytes of [`PartitionState::data`] in a write, and of one page.
 pub const MAX_STATE_SIZE: usize = 2 << 20;
 
 /// Whether a group id is for the broker's own use.

@@ -8,8 +8,8 @@ use synod_cluster::reply::Reply;
 use synod_log::key::PartitionKey;
 use synod_wire::Str;
 
-use super::CopyState;
 use super::record::{PartitionState, StoredState};
+use super::{CopyState, GroupUse, GroupsSnapshot, WritePages};
 use crate::groups::error::GroupError;
 
 /// The states of one group. Cheap to clone.
@@ -19,11 +19,13 @@ pub type States = rpds::RedBlackTreeMapSync<PartitionKey, Arc<StoredState>>;
 #[derive(Debug)]
 pub enum StateRequest {
     Read(ReadState, Reply<Result<StateRead, StateError>>),
-    Write(WriteState, Reply<Result<(), StateError>>),
+    Write(WritePages, Reply<Result<(), StateError>>),
     Peek(PeekState, Reply<Result<Option<PartitionState>, StateError>>),
     Copy(CopyState, Reply<Result<bool, StateError>>),
     /// Asks for all states of a group.
     Describe(Str, Reply<Result<States, GroupError>>),
+    Use(Str, Reply<Result<GroupUse, GroupError>>),
+    Snapshot(Reply<Result<GroupsSnapshot, GroupError>>),
     /// Changes states of a share group without members, and responds with those it had before.
     Change(Str, StateChange, Reply<Result<States, GroupError>>),
 }
@@ -35,6 +37,8 @@ impl StateRequest {
             Self::Write(_, reply) => reply.send(Err(error.into())),
             Self::Copy(_, reply) => reply.send(Err(error.into())),
             Self::Peek(_, reply) => reply.send(Err(error.into())),
+            Self::Use(_, reply) => reply.send(Err(error)),
+            Self::Snapshot(reply) => reply.send(Err(error)),
             Self::Describe(_, reply) | Self::Change(_, _, reply) => reply.send(Err(error)),
         }
     }
@@ -98,6 +102,8 @@ pub enum StateChange {
     Reset(Vec<(PartitionKey, u64)>),
     /// Deletes the states of all partitions of these topics.
     Delete(Vec<TopicId>),
+    /// Deletes the states of all other topics, and the group itself if it has none of these.
+    Keep(Vec<TopicId>),
 }
 
 /// Why a state was not read or written.

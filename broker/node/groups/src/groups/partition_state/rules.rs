@@ -8,11 +8,12 @@ use synod_wire::Str;
 use super::added::missing_entries;
 use super::record::{PartitionState, StateCounts, StateRecord, StoredState};
 use super::request::{ReadState, StateChange, StateError, StateKey, StateRead, States, WriteState};
-use super::{MAX_STATE_SIZE, is_reserved};
+use super::{MAX_STATE_SIZE, WritePages, is_reserved};
 use crate::groups::config::RECORDS_SIZE;
 use crate::groups::error::GroupError;
 use crate::groups::modern::{GroupType, empty_share_group};
 use crate::groups::record::GroupRecord;
+use crate::groups::retention::delete_records;
 use crate::groups::state::{GroupFacts, GroupsState};
 
 /// Bytes of the record of a reset besides the group id, at most.
@@ -49,14 +50,18 @@ pub(super) fn read(
         Some(known) => (StoredState { round, sequence: 0, ..known.clone() }, true),
         None => (StoredState { round, epoch: new_epoch, sequence: 0, state: None }, true),
     };
-    let read = StateRead { epoch: next.epoch, sequence: next.sequence, state: next.state.clone() };
+    let whole = state.group(&key.group).and_then(|facts| facts.whole_state(partition));
+    let state = whole.or_else(|| next.state.clone());
+    let read = StateRead { epoch: next.epoch, sequence: next.sequence, state };
     entries.extend(is_changed.then_some((partition, next)));
     let records = entries.into_iter().map(|(at, it)| StateRecord::of(&key.group, at, Some(it)));
     Ok((records.collect(), read))
 }
 
-pub(super) fn write(state: &GroupsState, write: WriteState) -> Outcome<(), StateError> {
-    let WriteState { key, round, epoch, sequence, state: written } = write;
+pub(super) fn write(state: &GroupsState, pages: WritePages) -> Outcome<(), StateError> {
+    let facts = state.group(&pages.write.key.group).ok_or(StateError::StaleEpoch)?;
+    let mut records = pages.records(facts);
+    let WriteState { key, round, epoch, sequence, state: written } = pages.write;
     let known = stored(state, &key).ok_or(StateError::StaleEpoch)?;
     if known.round > round {
         return Err(StateError::Fenced);
@@ -64,14 +69,19 @@ pub(super) fn write(state: &GroupsState, write: WriteState) -> Outcome<(), State
     if (known.round, known.epoch) != (round, epoch) {
         return Err(StateError::StaleEpoch);
     }
-    if written.data.len() > MAX_STATE_SIZE {
+    let is_too_large = |part: &[u8]| part.len() > MAX_STATE_SIZE;
+    if is_too_large(&written.data) || pages.pages.iter().any(|(_, page)| is_too_large(page)) {
         return Err(StateError::TooLarge);
     }
     if sequence <= known.sequence {
         return Ok((Vec::new(), ()));
     }
+    if known.sequence != pages.read_sequence && known.sequence < pages.first_sequence {
+        return Err(StateError::StaleEpoch);
+    }
     let next = StoredState { round, epoch, sequence, state: Some(written) };
-    Ok((vec![StateRecord::of(&key.group, key.partition_key(), Some(next))], ()))
+    records.push(StateRecord::of(&key.group, key.partition_key(), Some(next)));
+    Ok((records, ()))
 }
 
 pub(super) fn change(
@@ -89,6 +99,8 @@ pub(super) fn change(
         (Some(facts), _) if is_share(facts) => facts.partitions.clone(),
         _ => return Err(GroupError::GroupNotFound),
     };
+    let no_facts = GroupFacts::default();
+    let facts = state.group(group).map_or(&no_facts, |facts| facts);
     let records = match change {
         StateChange::Reset(starts) if starts.len() * (RESET_SIZE + group.len()) > RECORDS_SIZE => {
             return Err(GroupError::CommitTooLarge);
@@ -109,11 +121,21 @@ pub(super) fn change(
             let missing =
                 topics.into_iter().flat_map(|it| missing_entries(&before, it, image, epoch));
             let missing = missing.map(|(at, it)| StateRecord::of(group, at, Some(it)));
-            created.into_iter().chain(missing).chain(starts.into_iter().map(reset)).collect()
+            let pages = starts.iter().flat_map(|(at, _)| facts.page_deletions(group, *at));
+            let resets = starts.iter().copied().map(reset);
+            created.into_iter().chain(missing).chain(pages).chain(resets).collect()
         }
         StateChange::Delete(topics) => {
             let topics = BTreeSet::from_iter(topics);
-            deletions(group, &before, |topic| topics.contains(&topic)).collect()
+            deletions(group, facts, |topic| topics.contains(&topic)).collect()
+        }
+        StateChange::Keep(topics) if before.keys().any(|it| topics.contains(&TopicId::of(*it))) => {
+            deletions(group, facts, |topic| !topics.contains(&topic)).collect()
+        }
+        StateChange::Keep(_) => {
+            let mut records = Vec::new();
+            delete_records(group, facts, &mut records);
+            records
         }
     };
     Ok((records, before))
@@ -122,9 +144,11 @@ pub(super) fn change(
 /// The records that delete a group's states of the chosen topics.
 pub(in crate::groups) fn deletions(
     group: &Str,
-    states: &States,
+    facts: &GroupFacts,
     is_chosen: impl Fn(TopicId) -> bool,
 ) -> impl Iterator<Item = GroupRecord> {
-    let chosen = states.keys().filter(move |partition| is_chosen(TopicId::of(**partition)));
-    chosen.map(|partition| StateRecord::of(group, *partition, None))
+    let chosen = facts.partitions.keys().filter(move |it| is_chosen(TopicId::of(**it)));
+    chosen.flat_map(|partition| {
+        facts.page_deletions(group, *partition).chain([StateRecord::of(group, *partition, None)])
+    })
 }

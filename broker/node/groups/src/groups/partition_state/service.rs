@@ -1,7 +1,7 @@
 //! The coordinator's handling of requests for partition states.
 
 use super::request::{PeekState, StateError, StateRequest};
-use super::{copied, is_reserved, rules};
+use super::{GroupUse, GroupsSnapshot, copied, is_reserved, rules};
 use crate::groups::coordinator::Coordinator;
 use crate::groups::error::GroupError;
 use crate::groups::record::GroupRecord;
@@ -20,7 +20,7 @@ impl Coordinator {
                 self.update(group, reply, move |state| rules::read(state, read, epoch, &image));
             }
             StateRequest::Write(write, reply) => {
-                let group = write.key.group.clone();
+                let group = write.write.key.group.clone();
                 self.update(group, reply, move |state| rules::write(state, write));
             }
             StateRequest::Copy(copy, reply) if self.groups.contains_key(&copy.key.group) => {
@@ -32,11 +32,34 @@ impl Coordinator {
                 self.update(group, reply, move |state| copied::copy(state, copy, epoch, &image));
             }
             StateRequest::Peek(PeekState { key }, reply) => {
-                reply.send(Ok(rules::stored(self.state(), &key).and_then(|it| it.state.clone())));
+                let facts = self.state().group(&key.group);
+                reply.send(Ok(facts.and_then(|it| it.whole_state(key.partition_key()))));
             }
             StateRequest::Describe(group, reply) => {
                 let states = self.state().group(&group).map(|facts| facts.partitions.clone());
                 self.context.answer(reply, states.unwrap_or_default());
+            }
+            StateRequest::Use(group, reply) => {
+                let found = match self.state().group(&group) {
+                    _ if self.groups.contains_key(&group) => GroupUse::ByConsumers,
+                    Some(facts) if !rules::is_share(facts) => GroupUse::ByConsumers,
+                    Some(facts) if facts.has_members() => GroupUse::ByWorkers,
+                    _ => GroupUse::Unused,
+                };
+                self.context.answer(reply, found);
+            }
+            StateRequest::Snapshot(reply) => {
+                // Finished records are deleted next. In an older overview they look expired.
+                self.shown.set(Some(self.overview()));
+                let classic = self
+                    .groups
+                    .iter()
+                    .filter_map(|(id, it)| Some((id.clone(), it.subscribed.clone()?)));
+                let snapshot = GroupsSnapshot {
+                    state: self.state().clone(),
+                    subscriptions: classic.collect(),
+                };
+                self.context.answer(reply, snapshot);
             }
             StateRequest::Change(group, _, reply) if self.groups.contains_key(&group) => {
                 reply.send(Err(GroupError::GroupNotFound));

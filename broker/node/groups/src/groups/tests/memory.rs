@@ -94,15 +94,15 @@ fn all_memory_is_freed_with_its_state_or_its_coordinator() {
     let members = lab.stable(2);
     lab.send_commit(&members[0], 5).now().unwrap();
     send(&mut lab, commit("g", 1, Some(7))).unwrap();
-    assert_eq!(used().map(|it| it > 0), [false, true, true, false, true, false, false]);
+    assert_eq!(used().map(|it| it > 0), [false, true, true, false, true, false, false, false]);
     let end = EndTransaction { producer_id: 7, is_commit: true, marker: 1 };
     lab.ask(|reply| GroupRequest::EndTransaction(end, reply)).now().unwrap();
     for member in &members {
         lab.send_leave(&member.member).now().unwrap();
     }
     lab.delete(&["g"]);
-    assert_eq!(used(), [0; 7]);
+    assert_eq!(used(), [0; 8]);
     lab.stable(1);
     lab.take_over();
-    assert_eq!(used(), [0; 7]);
+    assert_eq!(used(), [0; 8]);
 }

@@ -1,5 +1,7 @@
 //! The states that services of user partitions store.
 
+use std::ops::Range;
+
 use synod_cluster::config::{ByteSize, MemoryConfig};
 use synod_cluster::metadata::{MetadataImage, MetadataRecord, TopicId};
 use synod_replica::memory::Budgets;
@@ -8,7 +10,7 @@ use super::*;
 use crate::groups::partition_state::StateError::{Fenced, Full, StaleEpoch, Unavailable};
 use crate::groups::partition_state::{
     MAX_STATE_SIZE, PartitionState, PeekState, ReadState, SCHEDULE_GROUP, StateChange, StateError,
-    StateKey, StateRead, StateRequest, WriteState,
+    StateKey, StateRead, StateRequest, WritePages, WriteState,
 };
 
 const TOPIC: TopicId = TopicId::from_bytes([7; 16]);
@@ -29,8 +31,8 @@ impl Lab {
         self.ask(|reply| GroupRequest::State(StateRequest::Read(read, reply))).now()
     }
 
-    fn write_state(&mut self, write: WriteState) -> Waiting<Result<(), StateError>> {
-        self.ask(|reply| GroupRequest::State(StateRequest::Write(write, reply)))
+    fn write_state(&mut self, write: impl Into<WritePages>) -> Waiting<Result<(), StateError>> {
+        self.ask(|reply| GroupRequest::State(StateRequest::Write(write.into(), reply)))
     }
 
     fn change_state(&mut self, change: StateChange) -> Result<(), GroupError> {
@@ -182,4 +184,65 @@ fn record_encoding_is_stable_and_kafka_readers_skip_it() {
     assert_eq!(value, &b"\0\0\x02\x81\x80\x80\x80\x80\x20\x03\x01\x03\x01x\0\0\0\0\0\0"[..]);
     use synod_wire::offsets_topic::OffsetsKey;
     assert_eq!(OffsetsKey::decode(key).unwrap(), OffsetsKey::Other(21338));
+}
+
+/// A write of a leader whose first write had the sequence number 10.
+fn write_pages(
+    epoch: u64,
+    sequence: u64,
+    replaced: Range<u64>,
+    pages: &[(u64, &str)],
+) -> WritePages {
+    WritePages {
+        write: write(1, epoch, sequence),
+        read_sequence: 0,
+        first_sequence: 10,
+        replaced: vec![replaced],
+        pages: pages.iter().map(|(offset, page)| (*offset, page.to_string().into())).collect(),
+    }
+}
+
+#[test]
+fn read_joins_the_pages_and_a_write_replaces_only_those_that_it_names() {
+    let mut lab = Lab::new();
+    let epoch = lab.read_state("g", 1).unwrap().epoch;
+    for (sequence, replaced, pages, expected) in [
+        (10, 0..u64::MAX, &[(0, "a"), (300, "c"), (20, "b")][..], "xabc"),
+        (11, 20..300, &[(20, "B"), (30, "b")], "xaBbc"),
+        (12, 0..30, &[], "xbc"),
+        (11, 0..u64::MAX, &[], "xbc"),
+    ] {
+        assert_eq!(lab.write_state(write_pages(epoch, sequence, replaced, pages)).now(), Ok(()));
+        lab.take_over();
+        assert_eq!(lab.read_state("g", 1).unwrap().state.unwrap().data, expected);
+    }
+}
+
+#[test]
+fn pages_are_rejected_after_a_write_that_their_writer_has_not_read() {
+    let mut lab = Lab::new();
+    let epoch = lab.read_state("g", 1).unwrap().epoch;
+    lab.write_state(write(1, epoch, 9)).now().unwrap();
+    let late = write_pages(epoch, 10, 0..1, &[(0, "a")]);
+    assert_eq!(lab.write_state(late.clone()).now(), Err(StaleEpoch));
+    assert_eq!(lab.write_state(WritePages { read_sequence: 9, ..late }).now(), Ok(()));
+}
+
+#[test]
+fn whole_write_reset_and_deletion_leave_no_page() {
+    let changes = [
+        None,
+        Some(StateChange::Reset(vec![(TOPIC.partition(0), 5)])),
+        Some(StateChange::Delete(vec![TOPIC])),
+    ];
+    for change in changes {
+        let mut lab = Lab::new();
+        let epoch = lab.read_state("g", 1).unwrap().epoch;
+        lab.write_state(write_pages(epoch, 10, 0..9, &[(0, "a"), (5, "b")])).now().unwrap();
+        match change {
+            None => lab.write_state(write(1, epoch, 11)).now().unwrap(),
+            Some(change) => lab.change_state(change).unwrap(),
+        }
+        assert!(lab.coordinator.state().group("g").is_none_or(|facts| facts.pages.is_empty()));
+    }
 }

@@ -102,7 +102,7 @@ fn new_ids_are_rejected_at_the_limit_until_idle_ones_expire() {
     assert_eq!(lab.now(answer), Ok(who));
     lab.mark_all();
     lab.pass(EIGHT_DAYS_MS);
-    assert_eq!(budgets.all().map(|it| it.used()), [0; 7]);
+    assert_eq!(budgets.all().map(|it| it.used()), [0; 8]);
     lab.initialized("new").unwrap();
 }
 

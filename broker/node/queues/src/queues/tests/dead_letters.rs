@@ -114,6 +114,30 @@ fn missing_or_full_topic_loses_nothing_and_blocks_no_key() {
 }
 
 #[test]
+fn unwritten_dead_letters_return_in_order_when_the_limit_is_lifted_unless_they_were_rejected() {
+    let mut world = World::new(|it| {
+        it.dead_letters = dead_letters(true);
+        it.ordered_by_key = true;
+        it.delivery_count_limit = 1;
+    });
+    world.partition.settings.target = None;
+    world.produce("aaaa");
+    for (offset, kind) in [(0, Release), (1, Reject), (2, Release)] {
+        assert_eq!(world.fetch("a", 9), [offset]);
+        world.ack("a", &[offset], kind);
+    }
+    world.partition.settings.share.delivery_count_limit = synod_wire::jobs::UNLIMITED_DELIVERIES;
+    for offset in [0, 2, 3] {
+        assert_eq!(world.fetch("a", 9), [offset]);
+        world.ack("a", &[offset], Accept);
+    }
+    world.partition.settings.target = Some(TARGET);
+    world.pass(2000);
+    assert_eq!(world.dead_offsets(), [1]);
+    assert_eq!(world.describe().dead, 1);
+}
+
+#[test]
 fn oversized_and_keyless_records_reach_a_small_compacted_topic_whole() {
     let mut world = World::new(|it| it.dead_letters = dead_letters(true));
     world.partition.settings.target =

@@ -5,6 +5,7 @@ use synod_groups::groups::partition_state::StateError;
 
 use super::world::{KEY, LOCK_MS, Waiting, World, acks, exactly};
 use crate::queues::AckKind::{Accept, Release};
+use crate::queues::encoding::Format;
 use crate::queues::records::Records;
 use crate::queues::{Action, QueueError};
 
@@ -63,7 +64,7 @@ fn failed_write_is_repeated_and_pauses_deliveries() {
 #[test]
 fn below_cluster_version_8_a_failover_keeps_delivery_counts_but_no_locks() {
     let mut world = World::new(|_| {});
-    world.partition.settings.stores_locks = false;
+    world.partition.settings.format = Format::Counts;
     world.produce("----");
     world.fetch("a", 3);
     world.ack("a", &[1], Accept);

@@ -4,6 +4,8 @@ mod durability;
 mod locks;
 mod model;
 mod ordering;
+mod pages;
 mod receipts;
 mod service;
+mod turns;
 mod world;

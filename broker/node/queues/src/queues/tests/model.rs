@@ -12,8 +12,9 @@ use synod_wire::batch::Compression;
 use super::world::{LOCK_MS, Waiting, World, acks, dead_letters, exactly, offsets_of};
 use crate::queues::AckKind::{self, Accept, Reject, Release, Renew};
 use crate::queues::context::Event;
+use crate::queues::encoding::Format;
 use crate::queues::records::Records;
-use crate::queues::{FetchLimits, Fetched, QueueError};
+use crate::queues::{FetchLimits, Fetched, PAGE_SIZE, QueueError};
 
 const MEMBERS: [&str; 3] = ["x", "y", "z"];
 const MAX_LOCKS: usize = 12;
@@ -46,6 +47,9 @@ impl Model {
             (it.retry_backoff_ms, it.retry_backoff_max_ms) = (random.pick(&[0, 300]), 1000);
         });
         world.is_holding = true;
+        world.partition.settings.page_size = random.pick(&[4, 16, PAGE_SIZE]);
+        world.partition.settings.format =
+            random.pick(&[Format::Locks, Format::Pages, Format::Pages]);
         world.value_size = random.pick(&[8, 400]);
         world.codec = random.pick(&[Compression::None, Compression::Lz4]);
         let (keys, fetches, holders, acks, attempted, confirmed, late) = Default::default();
@@ -80,6 +84,7 @@ impl Model {
             97 => {
                 self.holders.clear();
                 self.world.fail_over();
+                self.world.partition.settings.format = Format::Pages;
             }
             _ => self.world.disk.set_resident(self.random.chance(70)),
         }
@@ -210,6 +215,7 @@ impl Model {
             }
         }
         assert_eq!(self.world.stored.state.as_ref().unwrap().start_offset, self.world.log.end());
+        assert!(self.world.pages.is_empty());
         let dead = BTreeSet::from_iter(self.world.dead_offsets());
         for offset in self.keys.keys() {
             match self.confirmed.get(offset) {

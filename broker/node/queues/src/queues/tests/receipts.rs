@@ -2,16 +2,25 @@
 
 use synod_cluster::reply::Reply;
 use synod_groups::groups::partition_state::MAX_STATE_SIZE;
-use synod_wire::jobs::Outcome::{self, Accept, Extend, Reject};
+use synod_wire::jobs::Outcome::{self, Accept, Delete, Extend, Reject, Unused};
 use synod_wire::jobs::{MAX_LOCK_MS, ReceiptError};
 
 use super::world::{KEY, TARGET, World, dead_letters};
 use crate::queues::{Action, Change, Receipt, ReceiptKey, Receive, Receiver, Updated};
 
 impl World {
-    fn receive(&mut self, id: u64, max_records: u16) -> Vec<Receipt> {
-        let receiver =
-            Receiver { id, is_repeated: true, lock_ms: Some(1000), new_key: ReceiptKey([id; 2]) };
+    pub(super) fn receive(&mut self, id: u64, max_records: u16) -> Vec<Receipt> {
+        self.receive_with(id, max_records, false)
+    }
+
+    pub(super) fn receive_with(
+        &mut self,
+        id: u64,
+        max_records: u16,
+        takes_runs: bool,
+    ) -> Vec<Receipt> {
+        let new_key = ReceiptKey([id; 2]);
+        let receiver = Receiver { id, is_repeated: true, lock_ms: Some(1000), new_key, takes_runs };
         let call =
             Receive { group: "workers".into(), max_records, max_bytes: usize::MAX, receiver };
         let (reply, response) = Reply::channel();
@@ -21,13 +30,13 @@ impl World {
         ranges.flat_map(|it| it.offsets.map(move |at| key.sign(at, it.delivery_count))).collect()
     }
 
-    fn update(&mut self, change: Change) -> Updated {
+    pub(super) fn update(&mut self, change: Change) -> Updated {
         let (reply, response) = Reply::channel();
         self.send(Action::Update { change, reply });
         response.try_recv().unwrap().unwrap()
     }
 
-    fn apply(&mut self, receipt: Receipt, outcome: Outcome) -> Result<(), ReceiptError> {
+    pub(super) fn apply(&mut self, receipt: Receipt, outcome: Outcome) -> Result<(), ReceiptError> {
         self.update(Change::Settle(vec![(receipt, outcome)])).results[0]
     }
 }
@@ -59,6 +68,51 @@ fn receipt_is_valid_until_the_next_delivery_or_in_an_ordered_queue_until_its_exp
         assert_eq!(world.apply(old[1], Accept), late);
         assert_eq!([world.apply(new, Accept), world.apply(new, Accept)], [Ok(()); 2]);
         assert_eq!(world.apply(new, Extend { lock_ms: None }), Err(ReceiptError::Finished));
+    }
+}
+
+#[test]
+fn deletion_takes_an_older_receipt_unless_the_queue_is_ordered() {
+    for (is_ordered, result, lag) in [(false, Ok(()), 0), (true, Err(ReceiptError::Superseded), 1)]
+    {
+        let mut world = World::new(|it| it.ordered_by_key = is_ordered);
+        world.produce("a");
+        let old = world.receive(1, 1)[0];
+        world.pass(1000);
+        assert_eq!(world.receive(2, 1)[0].delivery_count, 2);
+        assert_eq!(world.apply(old, Delete), result);
+        assert_eq!(world.describe().lag, lag);
+    }
+}
+
+#[test]
+fn record_of_an_sqs_queue_can_be_deleted_after_its_last_lock_until_the_next_receive() {
+    let mut world = World::new(|it| {
+        it.archives_on_receive = true;
+        it.delivery_count_limit = 1;
+        it.dead_letters = dead_letters(true);
+    });
+    let target = world.partition.settings.target.take();
+    world.produce("--");
+    let receipts = world.receive(1, 2);
+    world.pass(5000);
+    world.fail_over();
+    assert_eq!(world.apply(receipts[0], Delete), Ok(()));
+    assert_eq!(world.receive(2, 9), []);
+    assert_eq!(world.apply(receipts[1], Delete), Err(ReceiptError::Finished));
+    world.partition.settings.target = target;
+    world.settle();
+    assert_eq!(world.dead_offsets(), [1]);
+}
+
+#[test]
+fn unused_delivery_is_not_counted() {
+    let mut world = World::new(|it| it.delivery_count_limit = 1);
+    world.produce("-");
+    for id in 1..4 {
+        let receipt = world.receive(id, 1)[0];
+        assert_eq!(receipt.delivery_count, 1);
+        assert_eq!(world.apply(receipt, Unused), Ok(()));
     }
 }
 

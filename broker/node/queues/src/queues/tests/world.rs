@@ -1,5 +1,6 @@
 //! A share partition with a log in memory, and models of its coordinator and dead-letter topic.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use bytes::Bytes;
 use synod_cluster::kafka_config::{DeadLetters, OffsetReset, ShareSettings};
 use synod_cluster::reply::Reply;
 use synod_cluster::state_log::Now;
-use synod_groups::groups::partition_state::{PartitionState, StateError, StateRead};
+use synod_groups::groups::partition_state::{PartitionState, StateError, StateRead, WritePages};
 use synod_log::batch::{Batch as StoredBatch, Marker};
 use synod_log::key::PartitionKey;
 use synod_log::{Log, LogConfig, MemoryStorage, Storage};
@@ -17,9 +18,11 @@ use synod_wire::ErrorCode;
 use synod_wire::batch::{BatchBuilder, Batches, Compression, NewRecord, ProducerStamp, Record};
 
 use crate::queues::context::{Command, Event, Settings, Step, Target};
+use crate::queues::encoding::Format;
 use crate::queues::share_partition::SharePartition;
 use crate::queues::{
-    Ack, AckKind, Acquired, Action, Description, Fetch, FetchLimits, Fetched, QueueError, Worker,
+    Ack, AckKind, Acquired, Action, Description, Fetch, FetchLimits, Fetched, PAGE_SIZE,
+    QueueError, Worker,
 };
 
 pub(super) const KEY: PartitionKey = PartitionKey { topic: [7; 16], partition: 3 };
@@ -68,7 +71,11 @@ pub(super) struct World {
     pub(super) commands: Vec<Command>,
     /// Commands stay in flight.
     pub(super) is_holding: bool,
+    /// With its pages, as a read returns it.
     pub(super) stored: StateRead,
+    pub(super) pages: BTreeMap<u64, Bytes>,
+    /// Bytes of all states and pages that were written.
+    pub(super) written_size: usize,
     pub(super) state_error: Option<StateError>,
     pub(super) write_count: usize,
     pub(super) dead: Vec<Record>,
@@ -85,8 +92,14 @@ impl World {
         let mut share = ShareSettings { offset_reset: OffsetReset::Earliest, ..Default::default() };
         change(&mut share);
         let mut partition = SharePartition::new("workers", KEY, 1, 0);
-        partition.settings =
-            Settings { share, topic: "jobs".into(), target: Some(TARGET), stores_locks: true };
+        partition.settings = Settings {
+            is_deleted: false,
+            share,
+            topic: "jobs".into(),
+            target: Some(TARGET),
+            format: Format::Pages,
+            page_size: PAGE_SIZE,
+        };
         World {
             disk,
             log: log.unwrap(),
@@ -99,6 +112,8 @@ impl World {
             commands: Vec::new(),
             is_holding: false,
             stored: StateRead { epoch: 1, sequence: 0, state: None },
+            pages: BTreeMap::new(),
+            written_size: 0,
             state_error: None,
             write_count: 0,
             dead: Vec::new(),
@@ -177,17 +192,10 @@ impl World {
     pub(super) fn execute(&mut self, command: Command) -> Event {
         match (command, self.state_error) {
             (Command::Read(_), Some(error)) => Event::Read(Err(error)),
-            (Command::Write(_), Some(error)) => Event::Written(Err(error)),
+            (Command::Write(_) | Command::WritePages(_), Some(error)) => Event::Written(Err(error)),
             (Command::Read(_), None) => Event::Read(Ok(self.stored.clone())),
-            (Command::Write(write), None) if write.epoch != self.stored.epoch => {
-                Event::Written(Err(StateError::StaleEpoch))
-            }
-            (Command::Write(write), None) => {
-                assert!(write.sequence > self.stored.sequence);
-                (self.stored.sequence, self.stored.state) = (write.sequence, Some(write.state));
-                self.write_count += 1;
-                Event::Written(Ok(()))
-            }
+            (Command::Write(write), None) => Event::Written(self.write(write.into())),
+            (Command::WritePages(pages), None) => Event::Written(self.write(pages)),
             (Command::Append { batch, epoch, .. }, _) => {
                 if self.append_error.is_none() {
                     let (size, records) = (batch.len(), records_of(&[batch]));
@@ -201,6 +209,26 @@ impl World {
             }
             (Command::Spawn(work), _) => work(),
         }
+    }
+
+    fn write(
+        &mut self,
+        WritePages { write, replaced, pages, .. }: WritePages,
+    ) -> Result<(), StateError> {
+        if write.epoch != self.stored.epoch {
+            return Err(StateError::StaleEpoch);
+        }
+        assert!(write.sequence > self.stored.sequence);
+        self.write_count += 1;
+        self.written_size += write.state.data.len();
+        self.written_size += pages.iter().map(|(_, page)| page.len()).sum::<usize>();
+        self.pages.retain(|start, _| !replaced.iter().any(|offsets| offsets.contains(start)));
+        self.pages.extend(pages);
+        let mut data = write.state.data.to_vec();
+        self.pages.values().for_each(|page| data.extend_from_slice(page));
+        self.stored.sequence = write.sequence;
+        self.stored.state = Some(PartitionState { data: data.into(), ..write.state });
+        Ok(())
     }
 
     pub(super) fn deliver(&mut self, event: Event) {
@@ -253,6 +281,7 @@ impl World {
     }
 
     pub(super) fn reset(&mut self, start_offset: u64) {
+        self.pages.clear();
         self.stored.epoch += 1;
         self.stored.state = Some(PartitionState { start_offset, ..Default::default() });
     }

@@ -13,6 +13,7 @@ use synod_cluster::limits::{
     CHECK_QUORUM_TICKS, DATA_TICKS, PROBE_TICKS, REPLICA_TICK, RESEND_TICKS, WAL_APPEND_MAX_SIZE,
 };
 use synod_cluster::metadata::PartitionImage;
+use synod_cluster::metadata::archive::Catalog;
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_log::{Log, LogConfig, LogError};
 use synod_paxos::{NodeId, ReplicaConfig};
@@ -71,9 +72,15 @@ impl Partition {
         );
     }
 
-    /// While a backup runs, retention keeps the records that are not uploaded.
-    pub(crate) fn set_backing_up(&mut self, is_backing_up: bool) {
-        self.is_backing_up = is_backing_up;
+    /// Retention keeps what a backup has yet to upload, and everything after a restore.
+    pub(crate) fn follow_catalog(&mut self, catalog: &Catalog) {
+        self.archive_floor = if catalog.is_retention_paused() {
+            0
+        } else if catalog.holds_records() {
+            self.view.backup_floor()
+        } else {
+            u64::MAX
+        };
     }
 
     /// The first offset that the disk must keep. Services also read from the object store.
@@ -81,10 +88,8 @@ impl Partition {
         let view = &self.view;
         if view.uses_tiering() && !is_planted(PlantedBug::TrimmedBeforeUpload) {
             view.tiered_end()
-        } else if self.is_backing_up {
-            view.retention_floor().min(view.archived().map_or(0, |it| it.end()))
         } else {
-            view.retention_floor()
+            view.retention_floor().min(self.archive_floor)
         }
     }
 

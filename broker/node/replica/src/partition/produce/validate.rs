@@ -76,6 +76,14 @@ impl Effort {
 pub struct Received {
     batch: Batch,
     is_intact: bool,
+    records: Option<RecordIter>,
+}
+
+impl Received {
+    /// The decompressed records of a valid batch, if it may have to pass schema validation.
+    pub fn into_records(self) -> Option<RecordIter> {
+        self.records
+    }
 }
 
 /// Checks that a batch is intact, has consecutive offsets and satisfies the topic's settings.
@@ -92,7 +100,7 @@ pub fn validate(
     effort: Effort,
     now_ms: i64,
 ) -> Result<Option<(Batch, bool)>, Refusal> {
-    let Received { batch, is_intact } = received;
+    let Received { batch, is_intact, records: kept } = received;
     let header = batch.header();
     let lenient = header.producer_id().is_some_and(is_scheduler).then(|| without_limits(config));
     let config = lenient.as_ref().unwrap_or(config);
@@ -118,6 +126,9 @@ pub fn validate(
     let max_timestamp = check_records(records.clone(), config, (topic, partition), now_ms)?;
     if config.schedule_target.is_some() {
         check_schedules(records.clone(), config, now_ms)?;
+    }
+    if config.schema_validation.is_some() || config.schedule_target.is_some() {
+        *kept = Some(records.clone());
     }
     let log_append_time = config.timestamp_type == TimestampType::LogAppendTime;
     if log_append_time && header.is_log_append_time() {
@@ -194,7 +205,7 @@ pub fn parse(bytes: Bytes) -> Result<Received, Refusal> {
         let message = "exactly one batch per partition is allowed";
         return Err(Refusal::new(ErrorCode::INVALID_RECORD, message));
     }
-    Ok(Received { batch, is_intact: false })
+    Ok(Received { batch, is_intact: false, records: None })
 }
 
 fn check_attributes(batch: &Batch, version: i16) -> Result<(), Refusal> {

@@ -11,8 +11,8 @@ use super::batches;
 use crate::clock;
 use crate::limits::COLD_READ_AHEAD;
 
-/// Batches from the object store are copies, so a response that has this many bytes gets no more.
-/// Nor does it get more from a contended device.
+/// Batches from the object store are on the heap, so a response that has this many bytes gets no
+/// more. Nor does it get more from a contended device.
 const REMOTE_RESPONSE_SIZE: usize = 8 << 20;
 
 /// Keeps the pauses of a large response far below a client's timeout.
@@ -41,10 +41,9 @@ pub(super) async fn read(
 ) -> Result<Option<(Slice, Vec<AbortedTransaction>)>, LogError> {
     loop {
         let (mut slice, aborted) = if log.is_remote(from) {
-            match (used < REMOTE_RESPONSE_SIZE).then(|| log.poll_remote(Seek::offset(from, size))) {
-                Some(Poll::Ready(Ok(Some(RemoteSlice { slice, aborted }))))
-                    if first || slice.size() <= size =>
-                {
+            let seek = Seek { must_fit: !first, ..Seek::offset(from, size) };
+            match (used < REMOTE_RESPONSE_SIZE).then(|| log.poll_remote(seek)) {
+                Some(Poll::Ready(Ok(Some(RemoteSlice { slice, aborted })))) => {
                     (slice, aborted.into_iter().map(|it| it.0).collect())
                 }
                 _ => return Ok(None),

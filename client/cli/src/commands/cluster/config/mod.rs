@@ -12,6 +12,7 @@ use synod_wire::security::Escaped;
 use crate::access::admin_args::AdminArgs;
 use crate::arguments::units::{parse_setting, plain_setting_value};
 use crate::inspection::each_broker;
+use crate::inspection::losses;
 use crate::inspection::retention::{Level, Preview};
 use crate::reports::Skipped;
 use crate::terminal::output::{Failure, all_well, complain, print, print_table, shown};
@@ -235,6 +236,7 @@ async fn change(settings: Vec<Change>, scope: Scope, other: &OtherSettings) -> R
     let preview = Preview::of_defaults(&admin, level, &changes).await;
     if !dry_run && !scope.yes {
         preview.confirm()?;
+        losses::confirm_for_defaults(&changes)?;
     }
     match broker {
         Some(id) => admin.alter_config(&ConfigResource::Broker(id), &changes, dry_run).await?,

@@ -2,6 +2,7 @@
 
 pub(crate) mod file;
 pub(crate) mod plan;
+pub(crate) mod values;
 
 use std::io::{self, Read};
 
@@ -13,6 +14,7 @@ use synod_client_core::admin::{Admin, ConfigResource};
 use synod_security::encoding::text_of_file;
 
 use super::args::ApplyArgs;
+use crate::commands::queue::needs;
 use crate::inspection::retention::Preview;
 use crate::reassignment::assignment;
 use crate::terminal::output::{Failure, all_well, complain, print, warn};
@@ -46,7 +48,7 @@ pub(crate) async fn run(args: ApplyArgs) -> Result<(), Failure> {
     let goes = may
         && is_needed
         && !args.dry_run
-        && (args.yes || prompt::is_agreed("Make these changes?")?);
+        && prompt::confirm(args.yes, "Make these changes?").is_ok();
     if goes {
         apply(&admin, &mut steps).await;
     }
@@ -87,7 +89,7 @@ pub(crate) fn read(path: &str, other: &[&str]) -> Result<(Vec<WantedTopic>, Stri
 pub(crate) async fn plan(admin: &Admin, wanted: &[WantedTopic]) -> Result<Vec<Step>, Failure> {
     let topics = admin.topics().await?;
     let mut progress = Progress::new("topics compared", Some(wanted.len() as u64));
-    let mut steps = Vec::new();
+    let (mut steps, needs) = (Vec::new(), needs::topic_settings(admin).await?);
     for wanted in wanted {
         progress.show(steps.len() as u64);
         let found = topics.iter().find(|topic| *topic.name == *wanted.name);
@@ -99,7 +101,12 @@ pub(crate) async fn plan(admin: &Admin, wanted: &[WantedTopic]) -> Result<Vec<St
                     None => topic.as_ref(),
                 };
                 let resource = ConfigResource::Topic(wanted.name.clone());
-                Step::change(wanted, topic, &admin.describe_config(&resource).await?)
+                let mut configs = admin.describe_config(&resource).await?;
+                // Only a file that names it changes a setting that a queue needs.
+                let is_needed =
+                    |name: &str| needs.get(&wanted.name).is_some_and(|it| it.contains(name));
+                configs.retain(|it| wanted.configs.contains_key(&it.name) || !is_needed(&it.name));
+                Step::change(wanted, topic, &configs)
             }
         });
     }

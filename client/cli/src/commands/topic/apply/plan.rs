@@ -1,12 +1,15 @@
 //! Plans the changes that bring a topic to its declared state.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::Serialize;
 use synod_client_core::admin::{ConfigChange, ConfigEntry, ConfigSource, NewTopic};
 use synod_client_core::cluster::Topic;
+use synod_wire::protection::{is_protection, survives_omission};
 
 use super::file::WantedTopic;
+use super::values::is_same_value;
 use crate::inspection::retention::Expiring;
 
 /// What is to be done with a topic.
@@ -41,6 +44,9 @@ pub(crate) struct Step {
     /// Replicas of a new topic, if the file says.
     pub(crate) replicas: Option<i16>,
     pub(crate) settings: Vec<SettingStep>,
+    /// The settings that the file omits, and that stay because the topic is protected.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) kept: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) expiring: Option<Expiring>,
     /// Why it is refused, or why applying it failed.
@@ -62,6 +68,7 @@ impl Step {
             partitions_to: wanted.partitions,
             replicas: wanted.replicas,
             settings: wanted.configs.iter().map(setting).collect(),
+            kept: BTreeMap::new(),
             expiring: None,
             error: None,
         }
@@ -71,8 +78,10 @@ impl Step {
     pub(crate) fn change(wanted: &WantedTopic, found: &Topic, configs: &[ConfigEntry]) -> Self {
         let count = found.partitions.len();
         let more = wanted.partitions.filter(|&wanted| usize::try_from(wanted) != Ok(count));
-        let error = impossible(wanted, found);
-        let settings = setting_steps(wanted, configs);
+        let kept = kept_settings(wanted, configs);
+        let error = impossible(wanted, found).or_else(|| unsafe_lift(wanted, &kept));
+        let mut settings = setting_steps(wanted, configs);
+        settings.retain(|it| !kept.contains_key(&it.name));
         let action = match (&error, more, settings.is_empty()) {
             (Some(_), ..) => Action::Refuse,
             (None, None, true) => Action::Keep,
@@ -85,6 +94,7 @@ impl Step {
             partitions_to: more,
             replicas: None,
             settings,
+            kept,
             expiring: None,
             error,
         }
@@ -132,6 +142,34 @@ fn impossible(wanted: &WantedTopic, found: &Topic) -> Option<String> {
     ))
 }
 
+fn has_protection(settings: &BTreeMap<String, String>) -> bool {
+    settings.iter().any(|(name, value)| is_protection(name, value))
+}
+
+fn kept_settings(wanted: &WantedTopic, configs: &[ConfigEntry]) -> BTreeMap<String, String> {
+    let own = configs.iter().filter(|it| it.source == ConfigSource::Topic);
+    let mut own =
+        BTreeMap::from_iter(own.filter_map(|it| Some((it.name.clone(), it.value.clone()?))));
+    let is_protected = has_protection(&own) || has_protection(&wanted.configs);
+    own.retain(|name, value| {
+        is_protected && survives_omission(name, value) && !wanted.configs.contains_key(name)
+    });
+    own
+}
+
+/// Once the last protection is lifted, the next run would reset the settings that this one keeps.
+fn unsafe_lift(wanted: &WantedTopic, kept: &BTreeMap<String, String>) -> Option<String> {
+    if kept.is_empty() || has_protection(kept) || has_protection(&wanted.configs) {
+        return None;
+    }
+    let omitted = Vec::from_iter(kept.iter().map(|(name, value)| format!("{name}={value}")));
+    Some(format!(
+        "topic {}: a file that lifts the protection must declare the retention; add {}",
+        wanted.name,
+        omitted.join(", ")
+    ))
+}
+
 fn setting_steps(wanted: &WantedTopic, configs: &[ConfigEntry]) -> Vec<SettingStep> {
     let set_now = |name: &str| {
         let is_set =
@@ -141,7 +179,7 @@ fn setting_steps(wanted: &WantedTopic, configs: &[ConfigEntry]) -> Vec<SettingSt
     let mut steps = Vec::new();
     for (name, value) in &wanted.configs {
         let from = set_now(name);
-        if from.as_ref() != Some(value) {
+        if !from.as_ref().is_some_and(|from| is_same_value(name, from, value)) {
             steps.push(SettingStep { name: name.clone(), from, to: Some(value.clone()) });
         }
     }
@@ -183,6 +221,9 @@ impl fmt::Display for Step {
                 (None, to) => writeln!(f, "    + {name} {}", to.as_deref().unwrap_or_default())?,
                 (Some(from), None) => writeln!(f, "    - {name} {from}")?,
             }
+        }
+        for (name, value) in &self.kept {
+            writeln!(f, "    = {name} {value} (not in the file; a protected topic keeps it)")?;
         }
         Ok(())
     }
@@ -252,6 +293,26 @@ mod tests {
         assert_eq!(step.config_changes().len(), 3);
         let same = Step::change(&wanted(Some(3), &[("a", "1")]), &found(3, 1), &configs[..1]);
         assert_eq!((same.action, same.to_string().as_str()), (Action::Keep, "= topic t\n"));
+    }
+
+    #[test]
+    fn omission_resets_neither_a_protection_nor_the_retention_of_a_protected_topic() {
+        let key = "deletion.protection";
+        for (protection, file, action, reset) in [
+            ("true", &[][..], Action::Change, "segment.ms"),
+            ("true", &[("segment.ms", "9")], Action::Keep, ""),
+            ("false", &[(key, "TRUE")], Action::Change, "segment.ms"),
+            ("false", &[], Action::Change, "deletion.protection retention.ms segment.ms"),
+            ("true", &[(key, "false")], Action::Refuse, "segment.ms"),
+            ("true", &[(key, "false"), ("retention.ms", "1")], Action::Change, "segment.ms"),
+        ] {
+            let own = [(key, protection), ("retention.ms", "-1"), ("segment.ms", "9")];
+            let own = own.map(|(name, value)| set(name, value, ConfigSource::Topic));
+            let step = Step::change(&wanted(None, file), &found(1, 1), &own);
+            let unset = step.settings.iter().filter(|it| it.to.is_none()).map(|it| &*it.name);
+            assert_eq!(Vec::from_iter(unset).join(" "), reset, "{step}");
+            assert_eq!(step.action, action, "{step}");
+        }
     }
 
     #[test]

@@ -1,0 +1,147 @@
+//! Deletes the objects that no cluster and no backup needs, on the controller's broker.
+//!
+//! A pass works from one image without a running job. Whatever this cluster decides later consists
+//! of objects that this image needs, and of uploads for later versions. What other clusters need is
+//! known only from the store, so a pass deletes only what earlier ones have found unused too.
+
+mod ledger;
+mod needs;
+mod pass;
+mod reach;
+mod sweep;
+mod uploads;
+
+use pass::Cleaner;
+use synod_node::config::StoreAccess;
+use synod_node::metadata::CLAIMS_LEVEL;
+use synod_wire::backup::{CleanupReport, CleanupRequest};
+
+use crate::context::{Archive, RequestedCleanup, millis, unless};
+use crate::fault::{Fault, Result};
+use crate::sharing::Seen;
+
+/// The delay before the first pass, and before a failed one is repeated, in periods.
+const RETRY_PERIODS: u64 = 60;
+
+/// A pass can fail only because another cluster has just replaced an object. So its problem is
+/// reported after this many have failed in a row.
+const REPORTED_FAILURE_COUNT: u32 = 3;
+
+/// Requests whose clients may have gone are dropped beyond this number.
+const MAX_REQUEST_COUNT: usize = 16;
+
+pub(crate) async fn run(archive: &Archive) {
+    loop {
+        archive.sleep(archive.limits.period_ms).await;
+        if let Some(round) = archive.controller_round() {
+            let has_ended = archive.until(|| archive.controller_round() != Some(round));
+            unless(has_ended, Box::pin(run_as_controller(archive, round))).await;
+        }
+    }
+}
+
+async fn run_as_controller(archive: &Archive, round: u32) {
+    let interval_ms = millis(archive.config.object_store.cleanup_interval);
+    let retry_ms = interval_ms.min(RETRY_PERIODS * archive.limits.period_ms);
+    let mut cleaner = Cleaner::new(archive, round);
+    let mut due_ms = archive.now().mono_ms + retry_ms;
+    let mut failure_count = 0;
+    loop {
+        archive.sleep(archive.limits.period_ms).await;
+        serve_requests(archive, &mut cleaner).await;
+        let is_idle = archive.image().catalog().state.job.is_none();
+        let is_due = archive.now().mono_ms >= due_ms || (is_idle && archive.is_cleanup_due.get());
+        if !is_due || !is_enabled(archive) {
+            continue;
+        }
+        archive.is_cleanup_due.set(false);
+        let result = cleaner.pass(CleanupRequest::default()).await;
+        let mut delay_ms = interval_ms;
+        if let Err(Fault::Rejected(_)) = result {
+            archive.is_cleanup_due.set(true);
+        } else if let Some(reason) = problem(&result) {
+            tracing::warn!(reason, "cannot delete all unused objects; retrying later");
+            failure_count += 1;
+            let is_reported = failure_count >= REPORTED_FAILURE_COUNT;
+            if is_reported {
+                drop(cleaner.record(|state| state.problem = Some(reason)).await);
+            }
+            if !is_reported || matches!(result, Err(Fault::Unavailable(_))) {
+                delay_ms = retry_ms;
+            }
+        } else {
+            failure_count = 0;
+            drop(cleaner.record(|state| state.problem = None).await);
+        }
+        due_ms = archive.now().mono_ms.saturating_add(delay_ms);
+    }
+}
+
+/// A cluster that has never written to the store leaves no trace in it.
+fn is_enabled(archive: &Archive) -> bool {
+    let image = archive.image();
+    let state = &image.catalog().state;
+    let uses_store = state.marker.is_some() || state.claims_number > 0 || !state.adopted.is_empty();
+    uses_store && image.has_level(CLAIMS_LEVEL) && archive.access != StoreAccess::ReadOnly
+}
+
+fn problem(result: &Result<CleanupReport>) -> Option<String> {
+    match result {
+        Ok(report) => report.problems.first().cloned(),
+        Err(fault) => Some(fault.to_string()),
+    }
+}
+
+async fn serve_requests(archive: &Archive, cleaner: &mut Cleaner<'_>) {
+    let all = &archive.requested_cleanups;
+    let next = || {
+        all.borrow()
+            .iter()
+            .find(|requested| requested.result.is_none())
+            .map(|requested| requested.request)
+    };
+    while let Some(request) = next() {
+        let result = cleaner.pass(request).await;
+        if !request.dry_run && problem(&result).is_none() {
+            drop(cleaner.record(|state| state.problem = None).await);
+        }
+        if let Some(requested) = all.borrow_mut().iter_mut().find(|known| known.request == request)
+        {
+            requested.result = Some(result);
+        }
+    }
+}
+
+/// Serves an operator's request. Returns `None` after a period if its pass has not ended.
+pub(crate) async fn request(
+    archive: &Archive,
+    request: CleanupRequest,
+) -> Result<Option<CleanupReport>> {
+    archive.require(if request.dry_run { StoreAccess::NoDelete } else { StoreAccess::Full })?;
+    let result = || {
+        let mut all = archive.requested_cleanups.borrow_mut();
+        if let Some(known) = all.iter().find(|known| known.request == request) {
+            return known.result.clone();
+        }
+        all.insert(0, RequestedCleanup { request, result: None });
+        all.truncate(MAX_REQUEST_COUNT);
+        None
+    };
+    unless(archive.sleep(archive.limits.period_ms), archive.until(|| result().is_some())).await;
+    result().transpose()
+}
+
+pub(crate) fn check_version(archive: &Archive) -> Result {
+    if archive.image().has_level(CLAIMS_LEVEL) {
+        Ok(())
+    } else {
+        Err(Fault::Rejected(format!(
+            "the cleanup needs cluster version {CLAIMS_LEVEL}; run `synod cluster upgrade`"
+        )))
+    }
+}
+
+/// The clusters and backups that earlier passes have found.
+pub(crate) async fn seen(archive: &Archive) -> Result<Seen> {
+    Ok(pass::read_ledger(archive).await?.seen)
+}

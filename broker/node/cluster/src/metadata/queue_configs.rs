@@ -1,0 +1,23 @@
+//! The names of the group configs that a queue's definition sets or reads.
+
+/// The group config that names the dead-letter topic.
+pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+
+/// The group config that has dead letters carry the record's key and value.
+pub const DEAD_LETTER_COPY: &str = "errors.deadletterqueue.copy.record.enable";
+
+/// The group config that delays the first delivery of every record.
+pub const MIN_AGE: &str = "share.record.min.age.ms";
+
+/// The group config that every queue has which the SQS API has created or changed.
+pub const SQS_ATTRIBUTES: &str = "sqs.attributes";
+
+/// The group config that shows a queue's tags.
+pub const SQS_TAGS: &str = "sqs.tags";
+
+/// Other group configs that a queue sets.
+pub const ACQUIRE_MODE: &str = "share.acquire.mode";
+pub const DELIVERY_LIMIT: &str = "share.delivery.count.limit";
+pub const MAX_AGE: &str = "share.record.max.age.ms";
+pub const OFFSET_RESET: &str = "share.auto.offset.reset";
+pub const ORDERING: &str = "share.ordering";

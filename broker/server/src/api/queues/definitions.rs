@@ -1,0 +1,138 @@
+//! Creates and changes queues, for the command line and for the SQS API.
+
+use serde_json::{Value, json};
+use synod_node::controller::Ask;
+use synod_node::controller::dispatch::Answer;
+use synod_node::controller::queues::{QueueRequest, older_requests};
+use synod_node::groups::partition_state::GroupUse;
+use synod_node::kafka_config::group_config_table::{MAX_AGE, OFFSET_RESET};
+use synod_node::metadata::{AdminError, DEFINITION_LEVEL};
+use synod_node::text::shown;
+use synod_wire::jobs::JobError;
+use synod_wire::queues::{QueueChange, QueueCommand};
+use synod_wire::{ErrorCode, RequestHeader};
+
+use super::commands::respond;
+use super::deletion::{self, Deleter};
+use super::leader::{group_use, unavailable};
+use super::{expiry, permissions, progress, reports, target};
+use crate::api::deletion_log::Requester;
+use crate::api::error_codes::of_admin_error;
+use crate::api::operations::{Request, Response};
+use crate::api::topics::mutations;
+use crate::broker::Broker;
+use crate::context::Context;
+use crate::random::random_topic_id;
+
+pub(crate) async fn handle(request: Request<'_>) -> Response {
+    respond(run(request.context, request.header, request.parse()?).await)
+}
+
+async fn run(
+    context: &Context,
+    header: &RequestHeader,
+    command: QueueCommand,
+) -> Result<Value, JobError> {
+    Ok(match command {
+        QueueCommand::DescribeQueues(name) => json!(reports::describe(context, name).await?),
+        QueueCommand::ListQueueWorkers => json!(reports::workers(context)),
+        QueueCommand::ChangeQueue(request) => json!(change(context, header, *request).await?),
+        QueueCommand::DeleteQueue { name, scope } => {
+            json!(deletion::delete(context, header, &name, Deleter::Command(scope)).await?)
+        }
+        QueueCommand::UndeleteQueue { name } => {
+            json!(deletion::undelete(context, header, &name).await?)
+        }
+    })
+}
+
+/// Returns whether a new queue continues where a deleted one has stopped.
+pub(crate) async fn change(
+    context: &Context,
+    header: &RequestHeader,
+    mut change: QueueChange,
+) -> Result<bool, JobError> {
+    let (broker, name) = (context.broker(), &change.name.clone());
+    let creatable = permissions::check_change(context, &mut change).await?;
+    target::check_name(context, name)?;
+    let image = context.image();
+    let is_new = image.queue(name).is_none() && image.has_level(DEFINITION_LEVEL);
+    if is_new && group_use(broker, name).await? == GroupUse::ByConsumers {
+        let reason = "is a consumer group: choose another id for the queue";
+        return Err(JobError::Invalid(format!("group {} {reason}", shown(name))));
+    }
+    let seed = random_topic_id().map_err(unavailable)?;
+    let request = |validate_only| {
+        let change = Box::new(QueueChange { validate_only, ..change.clone() });
+        QueueRequest::Change { change, creatable: creatable.clone(), seed }
+    };
+    if change.validate_only {
+        return submit(broker, request(true)).await.map(|()| false);
+    }
+    let reset = match change.settings.get(OFFSET_RESET) {
+        Some(value) => value.as_deref(),
+        None => image.group_configs(name).get(OFFSET_RESET).map(String::as_str),
+    };
+    let mut is_resumed = false;
+    if let Some(creation) =
+        change.creation.as_ref().filter(|it| it.topics.iter().any(|it| image.topic(it).is_some()))
+    {
+        // Positions in existing topics come first, so that no worker gets the wrong jobs.
+        submit(broker, request(true)).await?;
+        if let Some(deleted) = image.deleted_queue(name).filter(|_| is_new) {
+            let is_used = |topic: &str| creation.topics.contains(topic);
+            is_resumed = progress::restore(broker, deleted, is_used, creation.is_exclusive).await?;
+        }
+        progress::start(broker, name, &creation.topics, reset).await?;
+    }
+    if let Some(queue) = image.queue(name).filter(|_| change.settings.contains_key(MAX_AGE)) {
+        // A longer maximum age must not bring expired jobs back.
+        for key in target::partitions_of(&image, queue) {
+            expiry::expire(broker, name, key).await?;
+        }
+    }
+    if let Some(creation) = &change.creation {
+        let default = context.config().num_partitions as usize;
+        let count = creation.partitions.map_or(default, |it| it.try_into().unwrap_or(0));
+        mutations::charge(context, creatable.iter().map(|_| count));
+    }
+    let detail = change.retention_ms.map(|ms| format!("retention.ms of the queue: {ms}"));
+    let logged = detail.map(|it| Requester(context, header).begin("retention change", name).of(it));
+    let result = submit(broker, request(false)).await;
+    logged.into_iter().for_each(|it| it.finish(code_of(&result)));
+    result?;
+    context.carried_out().await;
+    if let Some(creation) = &change.creation {
+        progress::start(broker, name, creation.topics.intersection(&creatable), reset).await?;
+    }
+    Ok(is_resumed)
+}
+
+/// Has the controller carry out a request.
+pub(crate) async fn submit(broker: &Broker, request: QueueRequest) -> Result<(), JobError> {
+    let image = broker.image();
+    if image.has_level(DEFINITION_LEVEL) {
+        return broker.controller().done(Ask::Queue(request)).await.map_err(rejection);
+    }
+    for request in older_requests(&request, &broker.config_view(&image)).map_err(rejection)? {
+        let failure = match broker.controller().ask(request).await.map_err(rejection)? {
+            Answer::TopicsCreated(outcomes) => outcomes.into_iter().find_map(Result::err),
+            Answer::TopicsDeleted(outcomes) => outcomes.into_iter().find_map(Result::err),
+            Answer::Items(outcomes) => outcomes.into_iter().find_map(Result::err),
+            _ => return Err(unavailable("cannot decode the controller's response")),
+        };
+        failure.map(rejection).map_or(Ok(()), Err)?;
+    }
+    Ok(())
+}
+
+fn rejection(error: AdminError) -> JobError {
+    match of_admin_error(&error) {
+        code if code.is_retriable() => JobError::Unavailable(error.message),
+        code => JobError::Rejected(code, error.message),
+    }
+}
+
+pub(crate) fn code_of<T>(result: &Result<T, JobError>) -> ErrorCode {
+    result.as_ref().err().map_or(ErrorCode::NONE, JobError::code)
+}

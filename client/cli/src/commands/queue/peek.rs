@@ -1,0 +1,155 @@
+//! `synod queue peek`
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use clap::Args;
+use futures_util::stream::{self, StreamExt};
+use jiff::Timestamp;
+use synod_client_core::admin::Admin;
+use synod_client_core::cluster::{Isolation, OffsetSpec, TopicPartition};
+use synod_client_core::consumer::{ConsumerRecord, Start};
+use synod_wire::jobs::{Command, Queue};
+
+use super::letter::{POLL_TIMEOUT, consumer};
+use super::topics;
+use crate::access::admin_args::AdminArgs;
+use crate::arguments::complete;
+use crate::reports::QueueJob;
+use crate::terminal::output::{Failure, print_table, shown};
+
+/// Partitions that are read at once.
+const CONCURRENCY: usize = 4;
+
+/// Characters of a key or a value that the table shows.
+const SHOWN_LENGTH: usize = 80;
+
+/// Arguments of `queue peek`.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The jobs may be waiting, running or in their backoff. None of them is locked,
+and no delivery is used up. --json prints them whole, with their headers.")]
+pub struct PeekArgs {
+    /// Id of the share group
+    #[arg(add = complete::groups())]
+    group: String,
+    /// Show at most this many jobs
+    #[arg(short, long, value_name = "N", default_value_t = 10)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=100))]
+    count: u16,
+    #[command(flatten)]
+    admin: AdminArgs,
+}
+
+struct Peek<'a> {
+    admin: &'a Admin,
+    group: &'a str,
+    count: usize,
+    isolation: Isolation,
+    /// Apache Kafka reports only the start offset, after which some jobs may be finished.
+    lists_unfinished: bool,
+}
+
+pub(super) async fn run(args: PeekArgs) -> Result<(), Failure> {
+    let admin = &args.admin.admin().await?;
+    let group = &args.group;
+    topics::of(admin, group).await?;
+    // Without the permission to read the configs, the default applies.
+    let is_committed = admin.group_configs(group).await.unwrap_or_default().iter().any(|it| {
+        it.name == "share.isolation.level" && it.value.as_deref() == Some("read_committed")
+    });
+    let peek = &Peek {
+        admin,
+        group,
+        count: args.count.into(),
+        isolation: if is_committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted },
+        lists_unfinished: admin.has_job_commands().await?,
+    };
+    let partitions = stream::iter(admin.share_group_offsets(group).await?);
+    let mut reads = partitions
+        .map(|(at, found)| async move { peek.oldest(at, found?.start_offset).await })
+        .buffered(CONCURRENCY);
+    let mut jobs = Vec::new();
+    while let Some(found) = reads.next().await {
+        jobs = merge(jobs, found?, peek.count);
+    }
+    args.admin.report(Vec::from_iter(jobs.into_iter().map(QueueJob)), |jobs| {
+        let rows = Vec::from_iter(jobs.iter().map(|QueueJob(record)| row(record)));
+        print_table(["TOPIC", "PARTITION", "OFFSET", "TIME", "KEY", "VALUE"], &rows)
+    })
+}
+
+impl Peek<'_> {
+    /// The first unfinished jobs of one partition.
+    async fn oldest(
+        &self,
+        at: TopicPartition,
+        start: Option<i64>,
+    ) -> Result<Vec<ConsumerRecord>, Failure> {
+        let Some(start) = start else { return Ok(Vec::new()) };
+        let ranges = self.unfinished(&at, start).await?;
+        let Some(first) = ranges.first() else { return Ok(Vec::new()) };
+        let is_unfinished = |record: &ConsumerRecord| {
+            let index = ranges.partition_point(|range| range.end <= record.offset);
+            ranges.get(index).is_some_and(|range| range.contains(&record.offset))
+        };
+        let from = |range: &Range<i64>| Start::Offset(range.start.unsigned_abs());
+        let mut consumer = consumer(self.admin, &at, from(first), self.isolation).await?;
+        let mut jobs = Vec::new();
+        for range in &ranges {
+            while jobs.len() < self.count && consumer.position(&at)? < range.end {
+                if consumer.position(&at)? < range.start {
+                    consumer.seek(&at, from(range)).await?;
+                }
+                jobs.extend(consumer.poll(POLL_TIMEOUT).await?.into_iter().filter(is_unfinished));
+            }
+        }
+        Ok(jobs)
+    }
+
+    /// Ascending, and without the offsets that a consumer cannot read yet.
+    async fn unfinished(
+        &self,
+        at: &TopicPartition,
+        start: i64,
+    ) -> Result<Vec<Range<i64>>, Failure> {
+        let cluster = self.admin.cluster();
+        let mut ends = cluster.list_offsets([at.clone()], OffsetSpec::End, self.isolation).await;
+        let end = ends.remove(at).transpose()?.flatten().map_or(start, |found| found.offset);
+        let mut ranges = Vec::from_iter(Some(start..end));
+        if self.lists_unfinished && start < end {
+            let queue = Queue { group: self.group.into(), topic: at.topic.to_string() };
+            let list = Command::ListUnfinished { queue, partition: at.partition.cast_unsigned() };
+            ranges = self.admin.job_command(&at.topic, &list).await?;
+        }
+        let readable = ranges.into_iter().map(|range| range.start..range.end.min(end));
+        Ok(readable.filter(|range| !range.is_empty()).collect())
+    }
+}
+
+/// The `count` oldest jobs. Those of one partition keep their order, whatever their timestamps are.
+fn merge(a: Vec<ConsumerRecord>, b: Vec<ConsumerRecord>, count: usize) -> Vec<ConsumerRecord> {
+    let [mut a, mut b] = [a, b].map(|jobs| jobs.into_iter().peekable());
+    let oldest = std::iter::from_fn(|| {
+        let other_ms = b.peek().map_or(i64::MAX, |job| job.timestamp);
+        a.next_if(|job| job.timestamp <= other_ms).or_else(|| b.next())
+    });
+    oldest.take(count).collect()
+}
+
+fn row(record: &ConsumerRecord) -> [String; 6] {
+    let excerpt = |bytes: &Option<Bytes>| {
+        let text = String::from_utf8_lossy(bytes.as_deref()?);
+        let more = if text.chars().nth(SHOWN_LENGTH).is_some() { "…" } else { "" };
+        Some(String::from_iter(text.chars().take(SHOWN_LENGTH)) + more)
+    };
+    let time = Timestamp::from_millisecond(record.timestamp).ok();
+    [
+        record.topic.to_string(),
+        record.partition.to_string(),
+        record.offset.to_string(),
+        shown(time.map(|time| format!("{time:.0}"))),
+        shown(excerpt(&record.key)),
+        shown(excerpt(&record.value)),
+    ]
+}

@@ -1,0 +1,101 @@
+//! `synod queue send`
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
+
+use bytes::Bytes;
+use clap::Args;
+use synod_client_core::admin::Admin;
+use synod_client_core::producer::{Producer, ProducerConfig};
+use synod_wire::security::Escaped;
+
+use super::topics;
+use crate::access::admin_args::AdminArgs;
+use crate::arguments::complete;
+use crate::arguments::schedule::{self, ScheduleArgs};
+use crate::records::input::MAX_RECORD_SIZE;
+use crate::records::json::Given;
+use crate::records::shape::{Shape, parse_header};
+use crate::reports::SentJob;
+use crate::terminal::embedded;
+use crate::terminal::output::{Failure, print};
+
+/// Arguments of `queue send`.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+`synod produce TOPIC` sends many jobs, one for each line.
+
+Example:
+  synod queue send mail '{\"to\": \"ann\"}' --delay 10m")]
+pub struct SendArgs {
+    /// Id of the share group
+    #[arg(add = complete::groups())]
+    group: String,
+    /// The job [default: all of standard input]
+    value: Option<OsString>,
+    /// Send to this topic, if the queue has several
+    #[arg(short, long, value_name = "TOPIC", add = complete::topics())]
+    topic: Option<String>,
+    /// Key of the job; an ordered queue runs the jobs of one key in order
+    #[arg(short, long, value_name = "KEY")]
+    key: Option<String>,
+    /// Add this header; may be repeated
+    #[arg(short = 'H', long, value_name = "NAME=VALUE")]
+    header: Vec<String>,
+    /// Deliver the job after this time, such as 1h30m
+    #[arg(long, value_name = "DURATION", value_parser = schedule::delay)]
+    delay: Option<String>,
+    #[command(flatten)]
+    admin: AdminArgs,
+}
+
+pub(super) async fn run(args: SendArgs) -> Result<(), Failure> {
+    let admin = args.admin.admin().await?;
+    let topic = choose_topic(&admin, &args.group, args.topic).await?;
+    let value = args.value.map_or_else(read_value, |value| Ok(value.into_vec()))?;
+    let schedule = ScheduleArgs { delay: args.delay, at: None, schedule_id: None, cancel: false };
+    let shape = Shape {
+        topic: schedule.topic(admin.cluster(), &topic).await?.into(),
+        key: args.key.map(Bytes::from),
+        headers: args.header.iter().map(|it| parse_header(it)).chain(schedule.headers()).collect(),
+        ..Shape::default()
+    };
+    let config = ProducerConfig::default()
+        .max_request_size(MAX_RECORD_SIZE + 1024)
+        .wait_for_quota(true)
+        .delivery_timeout(admin.cluster().config().operation_timeout);
+    let record = shape.build(Given { value: Some(value.into()), ..Given::default() });
+    let receipt = Producer::new(admin.cluster().clone(), config)?.write(record).await?;
+    let sent = SentJob {
+        topic: receipt.topic.to_string(),
+        partition: receipt.partition,
+        offset: receipt.offset.unwrap_or_default(),
+    };
+    args.admin.report(sent, |SentJob { topic, partition, offset }| {
+        print(&format!("sent the job to {}-{partition} at offset {offset}\n", Escaped(topic)))
+    })
+}
+
+async fn choose_topic(
+    admin: &Admin,
+    group: &str,
+    wanted: Option<String>,
+) -> Result<String, Failure> {
+    let all: BTreeSet<String> = topics::of(admin, group).await?;
+    let sole = all.first().filter(|_| all.len() == 1).cloned();
+    wanted.or(sole).filter(|topic| all.contains(topic)).ok_or_else(|| {
+        let names = Vec::from_iter(all).join(", ");
+        Failure::usage(format!("choose a topic of queue {group} with --topic: {names}"))
+    })
+}
+
+fn read_value() -> Result<Vec<u8>, Failure> {
+    let value = embedded::read_input(MAX_RECORD_SIZE as u64 + 1)
+        .map_err(|error| Failure::failed(format!("cannot read the job: {error}")))?;
+    match value.len() {
+        0 => Err(Failure::usage("give the job as an argument or on standard input")),
+        1..=MAX_RECORD_SIZE => Ok(value),
+        _ => Err(Failure::failed(format!("the job exceeds {} MiB", MAX_RECORD_SIZE >> 20))),
+    }
+}
