@@ -15,6 +15,7 @@ mod interop;
 mod kv;
 mod mirror;
 mod operations;
+mod queues;
 mod registry;
 mod security;
 mod share_groups;
