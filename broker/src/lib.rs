@@ -4,5 +4,6 @@ pub mod cli;
 pub mod config;
 mod console;
 pub mod demo;
+mod dev;
 pub mod local_cluster;
 pub mod logging;

@@ -10,6 +10,7 @@ mod bad_input;
 mod chaos;
 mod client;
 mod console;
+mod dev;
 mod differential;
 mod interop;
 mod kv;

@@ -11,6 +11,7 @@ mod completions;
 mod config;
 mod debug;
 mod demo;
+mod dev;
 mod hints;
 mod import;
 mod log;
@@ -59,6 +60,8 @@ struct Cli {
 enum Command {
     /// Run a broker until SIGTERM or SIGINT
     Serve(serve::ServeArgs),
+    /// Run a throwaway cluster for an application's tests, and inject faults
+    Dev(dev::DevArgs),
     /// Demonstrate failover on a temporary three-broker cluster
     Demo(demo::DemoArgs),
     /// Validate a configuration, print the default one, or import Kafka's
@@ -152,6 +155,7 @@ impl Command {
     fn run(self) -> ExitCode {
         match self {
             Command::Serve(args) => args.run(),
+            Command::Dev(args) => args.run(),
             Command::Demo(args) => args.run(),
             Command::Config(command) => command.run(),
             Command::Client(mut command) => {

@@ -123,7 +123,7 @@ fn errors_are_one_line_that_says_what_to_do() {
         ),
         (
             "synod serv",
-            "unrecognized subcommand 'serv' (some similar subcommands exist: 'user', 'serve'); \
+            "unrecognized subcommand 'serv' (some similar subcommands exist: 'dev', 'user', 'serve'); \
              see synod --help",
         ),
         (

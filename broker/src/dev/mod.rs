@@ -1,0 +1,44 @@
+//! `synod dev`: a throwaway cluster for an application's tests, with faults on request.
+//!
+//! The supervisor is the process that the user starts. It owns every port that clients use, and
+//! forwards their connections to the brokers, which are its child processes.
+//!
+//! | module | owns |
+//! |---|---|
+//! | `supervisor` | the life of the cluster, and the user's command |
+//! | `ports` | the ports for clients, and the forms in which their addresses are published |
+//! | `action` | the requests, for both the command line and the HTTP API |
+//! | `api` | the HTTP API and its client |
+//! | `cluster` | carrying out the requests |
+//! | `network` | the faults of each broker, and the links that follow from them |
+//! | `observer` | waiting until the brokers show that a request has taken effect |
+//! | `log` | copying the brokers' logs to stderr |
+//! | `broker` | what a broker of this cluster does that `synod serve` does not |
+//! | `guard` | the process that cleans up, even after `kill -9` |
+
+pub(crate) mod action;
+pub(crate) mod api;
+pub(crate) mod broker;
+mod cluster;
+mod guard;
+mod log;
+mod network;
+mod observer;
+mod ports;
+pub(crate) mod supervisor;
+
+/// Why the cluster has not started, or a request has failed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DevError {
+    /// The request is wrong, or impossible in the cluster's present state.
+    #[error("{0}")]
+    Rejected(String),
+    #[error("{0}")]
+    Failed(String),
+    #[error(transparent)]
+    Broker(#[from] crate::local_cluster::brokers::BrokerError),
+    #[error(transparent)]
+    Client(#[from] synod_client::Error),
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+}

@@ -1,0 +1,188 @@
+//! The life of a throwaway cluster: it starts, serves until its end is due, and is deleted.
+
+use std::convert::Infallible;
+use std::ffi::OsString;
+use std::io::{self, IsTerminal, Write};
+use std::os::unix::process::{ExitStatusExt, parent_id};
+use std::path::PathBuf;
+use std::pin::Pin;
+use std::process::{self, ExitCode};
+use std::time::Duration;
+use std::{env, future};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
+use synod_server::output::Stream;
+use tokio::process::Command;
+use tokio::signal::unix::{self, SignalKind};
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
+
+use super::DevError;
+use super::api::{self, Call};
+use super::cluster::{Cluster, Recipe};
+use super::guard::Guard;
+use super::log::Log;
+use super::ports::{Addresses, Numbering, Ports};
+
+/// The time between two looks at the logs, and at the parent process.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How long the user's command may take to end after a signal.
+const GRACE_PERIOD: Duration = Duration::from_secs(10);
+
+/// The usual port of the API.
+const API_PORT: u16 = 9640;
+
+#[derive(Debug)]
+pub(crate) struct Options {
+    pub(crate) broker_count: u16,
+    /// As `KEY=VALUE`.
+    pub(crate) settings: Vec<String>,
+    /// For `synod apply`.
+    pub(crate) file: Option<PathBuf>,
+    pub(crate) prints_json: bool,
+    /// The cluster ends with this command, unless it is empty.
+    pub(crate) command: Vec<OsString>,
+}
+
+pub(crate) async fn run(options: Options) -> Result<ExitCode, DevError> {
+    let mut stop = Stop::new()?;
+    // The proxies need two descriptors for each connection. A low limit only allows fewer of those.
+    let _ = synod_log::descriptors::raise_limit();
+    let is_for_person = !options.prints_json && options.command.is_empty();
+    let numbering = if is_for_person { Numbering::Usual } else { Numbering::Free };
+    let binary = env::current_exe()?;
+    let guard = Guard::start()?;
+    let ports = Ports::open(options.broker_count, numbering).await?;
+    let (control, calls) = api::listen(numbering.port(API_PORT)).await?;
+    let addresses = ports.addresses(control);
+    let recipe = Recipe { binary, settings: options.settings, file: options.file };
+    let mut cluster = Cluster::new(recipe, &guard, ports)?;
+    let log = cluster.create_log()?;
+    tokio::select! {
+        started = cluster.start() => started?,
+        signal = stop.requested() => return Ok(exit_code_of(signal.as_raw())),
+    }
+    if options.prints_json {
+        let mut line = json!(addresses);
+        line["env"] = json!(addresses.environment());
+        line["directory"] = json!(guard.directory().to_string_lossy());
+        line["pid"] = json!(process::id());
+        writeln!(io::stdout(), "{line}")?;
+    } else if is_for_person {
+        write!(io::stdout(), "{addresses}")?;
+    }
+    let code = tokio::select! {
+        code = wait_for_end(&options.command, &addresses, &mut stop) => code,
+        never = serve(&mut cluster, calls, &log) => match never {},
+        never = follow(&log) => match never {},
+    };
+    log.copy();
+    Ok(code)
+}
+
+/// Carries out one action at a time.
+async fn serve(cluster: &mut Cluster, mut calls: mpsc::Receiver<Call>, log: &Log) -> Infallible {
+    while let Some((action, reply)) = calls.recv().await {
+        if !action.only_reads() {
+            log.note(&action.to_string());
+        }
+        let result = cluster.carry_out(&action).await;
+        log.copy();
+        // The client may have left.
+        let _ = reply.send(result);
+    }
+    future::pending().await
+}
+
+async fn follow(log: &Log) -> Infallible {
+    loop {
+        log.copy();
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn wait_for_end(words: &[OsString], addresses: &Addresses, stop: &mut Stop) -> ExitCode {
+    let Some((program, arguments)) = words.split_first() else {
+        stop.requested().await;
+        return ExitCode::SUCCESS;
+    };
+    let mut command = Command::new(program);
+    // Credentials and profiles are meant for another cluster.
+    for (name, _) in env::vars_os() {
+        if name == "SYNOD_PROFILE" || name.as_encoded_bytes().starts_with(b"SYNOD_CLIENT_") {
+            command.env_remove(name);
+        }
+    }
+    command.args(arguments).envs(addresses.environment()).kill_on_drop(true);
+    run_command(command, stop).await.unwrap_or_else(|error| {
+        Stream::Stderr.print(format!("synod: cannot run {program:?}: {error}\n"));
+        // The codes of a shell.
+        ExitCode::from(if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 })
+    })
+}
+
+async fn run_command(mut command: Command, stop: &mut Stop) -> io::Result<ExitCode> {
+    let mut child = command.spawn()?;
+    let status = loop {
+        let signal = tokio::select! {
+            status = child.wait() => break status?,
+            signal = stop.requested() => signal,
+        };
+        // A terminal sends Ctrl-C to the command too, and a shell or a debugger goes on after it.
+        if signal == Signal::INT && (io::stdin().is_terminal() || io::stderr().is_terminal()) {
+            continue;
+        }
+        if let Some(process) = child.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
+            kill_process(process, signal)?;
+        }
+        match timeout(GRACE_PERIOD, child.wait()).await {
+            Ok(status) => break status?,
+            Err(_) => return Ok(exit_code_of(signal.as_raw())),
+        }
+    };
+    Ok(match status.signal() {
+        Some(signal) => exit_code_of(signal),
+        None => ExitCode::from(status.code().map_or(1, |code| code as u8)),
+    })
+}
+
+/// As in a shell.
+fn exit_code_of(signal: i32) -> ExitCode {
+    ExitCode::from(128u8.wrapping_add(signal as u8))
+}
+
+/// The events that end the cluster.
+struct Stop {
+    interrupt: unix::Signal,
+    terminate: unix::Signal,
+    hangup: Pin<Box<dyn Future<Output = ()>>>,
+    parent: u32,
+}
+
+impl Stop {
+    fn new() -> io::Result<Stop> {
+        Ok(Stop {
+            parent: parent_id(),
+            interrupt: unix::signal(SignalKind::interrupt())?,
+            terminate: unix::signal(SignalKind::terminate())?,
+            hangup: Box::pin(synod_client::hangup::received()),
+        })
+    }
+
+    /// The end of the parent process counts as SIGTERM. Only SIGINT may be awaited again.
+    async fn requested(&mut self) -> Signal {
+        let orphaned = async {
+            while parent_id() == self.parent {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            _ = self.interrupt.recv() => Signal::INT,
+            _ = self.terminate.recv() => Signal::TERM,
+            () = &mut self.hangup => Signal::HUP,
+            () = orphaned => Signal::TERM,
+        }
+    }
+}
