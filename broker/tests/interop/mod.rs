@@ -46,6 +46,7 @@ mod systemd;
 mod tools;
 mod transactions;
 mod world;
+mod wrappers;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
