@@ -1,5 +1,5 @@
-# Calls .ci/run, the release command, and each night .ci/long. The other steps only install what
-# these need.
+# The job `ci` calls .ci/run, the release command, and each night .ci/long. Its other steps only
+# install what these need.
 name: CI
 
 on:
@@ -28,7 +28,7 @@ jobs:
         run: |
           apt-get update
           apt-get install --yes --no-install-recommends default-jdk-headless fio iproute2 maven \
-            python3-pip python3-venv rpm systemd
+            mmdebstrap python3-pip python3-venv qemu-system-x86 rpm systemd
           rustup component add clippy rustfmt
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
@@ -66,3 +66,24 @@ jobs:
           name: packages
           path: target/packages
           if-no-files-found: error
+
+  # Synod's test suite needs Linux. This job runs the programs that a developer uses on a Mac.
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.12"
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo test --locked -p synod-system
+      - run: cargo run --locked -- demo
+      - run: pip install --requirement broker/tests/interop/clients/python/pytest.txt
+      - run: python -m pytest client/testing/python/tests
+        env:
+          PYTEST_PLUGINS: synod_testing.plugin
+          PYTHONPATH: ${{ github.workspace }}/client/testing/python
+          SYNOD_BINARY: ${{ github.workspace }}/target/debug/synod

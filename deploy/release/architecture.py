@@ -19,15 +19,20 @@ class Architecture:
     elf_machine: int
     # The file name of the dynamic loader.
     loader: str
+    # The vendor and the operating system in Rust's name of the target.
+    system: str = "unknown-linux-gnu"
 
     @property
     def target(self) -> str:
-        return f"{self.name}-unknown-linux-gnu"
+        return f"{self.name}-{self.system}"
 
 
 ARCHITECTURES = (
     Architecture("x86_64", "amd64", "linux-64", 62, "ld-linux-x86-64.so.2"),
     Architecture("aarch64", "arm64", "linux-aarch64", 183, "ld-linux-aarch64.so.1"),
 )
+
+# It is for development. It has no Debian package, ELF header or loader.
+MACOS = Architecture("aarch64", "macos", "osx-arm64", 0, "", system="apple-darwin")
 
 HOST = next(it for it in ARCHITECTURES if it.name == platform.machine())

@@ -14,8 +14,8 @@ from process import Argument, ReleaseError, expect, run
 @dataclass(frozen=True)
 class Binary:
     path: Path
-    # The program that prints the manual pages and completions. It is another one only when the
-    # upgrade test packages an earlier release, which lacks those commands.
+    # The program that prints the manual pages and completions. It is another one for macOS, and
+    # when the upgrade test packages an earlier release, which lacks those commands.
     generator: Path
     architecture: Architecture
     # The newest version of glibc that one of its symbols needs.
@@ -47,7 +47,7 @@ class Binary:
         return Binary(path, path, architecture, glibc, "libgcc_s" in elf, version, commit)
 
     def generate(self, *arguments: Argument) -> str:
-        return run(*launcher(self.architecture), self.generator, *arguments)
+        return run(*launcher(architecture_of(self.generator)), self.generator, *arguments)
 
 
 def architecture_of(path: Path) -> Architecture:

@@ -78,20 +78,24 @@ def cargo(
     command: list[str], architecture: Architecture, profile: str, directory: Path, flags: list[str]
 ) -> Path:
     """Runs a Cargo subcommand that builds the binary in `directory`. Returns the binary."""
+    options = ["--locked", f"--profile={profile}", "--package=synod-broker", "--bin=synod"]
+    call([*command[:2], *options, *command[2:]], **environment(directory, flags))
+    return directory / architecture.target / ("debug" if profile == "dev" else profile) / "synod"
+
+
+def environment(directory: Path, flags: list[str]) -> dict[str, str]:
+    """The variables with which the pinned tools build in `directory`, with these flags of rustc."""
     cargo_home = os.environ.get("CARGO_HOME", Path.home() / ".cargo")
     # Keeps the builder's home directory out of panic messages.
     flags = [f"--remap-path-prefix={cargo_home}=/cargo", *flags]
-    options = ["--locked", f"--profile={profile}", "--package=synod-broker", "--bin=synod"]
-    call(
-        [*command[:2], *options, *command[2:]],
-        PATH=os.pathsep.join(map(str, [tools.rust(), *tools.zig(), os.environ["PATH"]])),
-        CARGO_TARGET_DIR=str(directory),
-        CARGO_ZIGBUILD_CACHE_DIR=str(tools.DIRECTORY / "zig-cache"),
-        ZIG_GLOBAL_CACHE_DIR=str(tools.DIRECTORY / "zig-cache"),
+    return {
+        "PATH": os.pathsep.join(map(str, [tools.rust(), *tools.zig(), os.environ["PATH"]])),
+        "CARGO_TARGET_DIR": str(directory),
+        "CARGO_ZIGBUILD_CACHE_DIR": str(tools.DIRECTORY / "zig-cache"),
+        "ZIG_GLOBAL_CACHE_DIR": str(tools.DIRECTORY / "zig-cache"),
         # Overrides the builder's RUSTFLAGS.
-        CARGO_ENCODED_RUSTFLAGS="\x1f".join(flags),
-    )
-    return directory / architecture.target / ("debug" if profile == "dev" else profile) / "synod"
+        "CARGO_ENCODED_RUSTFLAGS": "\x1f".join(flags),
+    }
 
 
 def call(command: Sequence[Argument], **variables: str) -> None:

@@ -1,4 +1,4 @@
-"""The Python wheel, which installs the binary as a script and has no module."""
+"""The Python wheel, which installs the binary as a script, and the pytest fixture."""
 
 import base64
 import hashlib
@@ -7,12 +7,19 @@ import time
 import zipfile
 from pathlib import Path
 
+import macos
 import payload
+from architecture import MACOS
 from binary import Binary
 from files import timestamp
+from process import REPOSITORY
+
+SOURCES = REPOSITORY / "client/testing/python"
 
 
 def platform_tag(binary: Binary) -> str:
+    if binary.architecture == MACOS:
+        return f"macosx_{macos.oldest_version(binary.path)}_0_arm64"
     return f"manylinux_{binary.glibc.replace('.', '_')}_{binary.architecture.name}"
 
 
@@ -32,8 +39,11 @@ def create(binary: Binary, work: Path, output: Path) -> Path:
         payload.DESCRIPTION,
     ]
     wheel = f"Wheel-Version: 1.0\nGenerator: synod\nRoot-Is-Purelib: false\nTag: {tag}\n"
+    modules = [*sorted(SOURCES.glob("synod_testing/*.py")), SOURCES / "synod_testing/py.typed"]
     files = {
         script: binary.path.read_bytes(),
+        **{str(path.relative_to(SOURCES)): path.read_bytes() for path in modules},
+        f"{info}/entry_points.txt": b"[pytest11]\nsynod = synod_testing.plugin\n",
         **{f"{info}/licenses/{it}": text.encode() for it, text in licenses.items()},
         f"{info}/METADATA": "\n".join(metadata).encode(),
         f"{info}/WHEEL": wheel.encode(),

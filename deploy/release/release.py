@@ -13,9 +13,11 @@ from pathlib import Path
 import archive
 import container_image
 import linux_packages
+import macos
+import npm_package
 import python_wheel
 import tools
-from architecture import ARCHITECTURES, HOST, OLDEST_GLIBC
+from architecture import ARCHITECTURES, HOST, MACOS, OLDEST_GLIBC
 from binary import Binary
 from build import build
 from files import timestamp, write
@@ -29,8 +31,11 @@ ARTIFACTS = {
     "deb": linux_packages.create_deb,
     "rpm": linux_packages.create_rpm,
     "wheel": python_wheel.create,
+    "npm": npm_package.create,
     "image": container_image.create,
 }
+
+MACOS_ARTIFACTS = ("archive", "wheel", "npm")
 
 
 def existing_file(text: str) -> Path:
@@ -42,8 +47,8 @@ def existing_file(text: str) -> Path:
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     source = parser.add_mutually_exclusive_group()
-    names = [it.debian for it in ARCHITECTURES]
-    source.add_argument("--arch", nargs="+", choices=names, default=names, help="default: both")
+    names = [it.debian for it in (*ARCHITECTURES, MACOS)]
+    source.add_argument("--arch", nargs="+", choices=names, default=names, help="default: all")
     source.add_argument(
         "--binary",
         nargs="+",
@@ -95,13 +100,19 @@ def check_prerequisites(options: argparse.Namespace) -> None:
 
 def obtain_binaries(options: argparse.Namespace, work: Path) -> list[Binary]:
     architectures = [it for it in ARCHITECTURES if it.debian in options.arch]
+    expect(architectures, "the packages for macOS need a binary for Linux; add it to --arch")
     paths = options.binary or build(architectures, options.profile, pgo=not options.no_pgo)
-    binaries = [Binary.copy(path, new_directory(work)) for path in paths]
+    if MACOS.debian in options.arch and not options.binary:
+        paths.append(macos.link(options.profile))
+    for_macos = [path for path in paths if macos.is_mach_o(path)]
+    binaries = [Binary.copy(path, new_directory(work)) for path in paths if path not in for_macos]
+    expect(binaries, "the packages for macOS need a binary for Linux; add it to --binary")
     for it in binaries:
         name = it.architecture.debian
         report(f"{name}: version {it.version}, commit {it.commit}, needs glibc {it.glibc}")
         is_portable = it.glibc == OLDEST_GLIBC and not it.needs_libgcc
         expect(is_portable or options.binary, f"it must need only glibc {OLDEST_GLIBC}")
+    binaries += [macos.inspect(path, binaries[0]) for path in for_macos]
     is_unique = len({it.architecture for it in binaries}) == len(binaries)
     expect(is_unique, "--binary takes one file for each architecture")
     return binaries
@@ -129,12 +140,15 @@ def release(options: argparse.Namespace, work: Path) -> None:
     staged = new_directory(work)
     tests: list[Test] = []
     for binary in obtain_binaries(options, work):
-        for kind in options.only:
+        is_for_macos = binary.architecture == MACOS
+        if is_for_macos:
+            report("the packages for macOS cannot be tested here")
+        for kind in (kind for kind in options.only if not is_for_macos or kind in MACOS_ARTIFACTS):
             path = ARTIFACTS[kind](binary, new_directory(work), staged)
             size, limit = path.stat().st_size / 1e6, options.max_image_size
             report(f"{path.name}: {size:.1f} MB")
             expect(kind != "image" or size <= limit, f"the image may have at most {limit:g} MB")
-            if not options.no_test:
+            if not options.no_test and not is_for_macos:
                 tests += smoke_tests(kind, binary, path, options.upgrade_from, work)
     suite.run_all(tests)
     publish(staged, options.output)

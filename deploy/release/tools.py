@@ -9,7 +9,7 @@ from collections.abc import Callable
 from functools import cache
 from pathlib import Path
 
-from architecture import ARCHITECTURES, HOST, OLDEST_GLIBC, Architecture
+from architecture import ARCHITECTURES, HOST, MACOS, OLDEST_GLIBC, Architecture
 from process import REPOSITORY, Argument, expect, report, run
 
 DIRECTORY = REPOSITORY / "target/packaging/tools"
@@ -55,8 +55,9 @@ def conda(name: str, *packages: str) -> Path:
 
 
 def rust() -> Path:
-    """The directory of `cargo` and `rustc`, with the standard library of every architecture."""
-    libraries = [f"rust-std-{it.target}={RUST_VERSION}" for it in ARCHITECTURES]
+    """The directory of `cargo` and `rustc`, with the standard library of every target."""
+    targets = [architecture.target for architecture in (MACOS, *ARCHITECTURES)]
+    libraries = [f"rust-std-{target}={RUST_VERSION}" for target in targets]
     return conda("rust", f"rust={RUST_VERSION}", *libraries) / "bin"
 
 

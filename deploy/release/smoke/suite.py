@@ -11,7 +11,7 @@ from architecture import HOST, OLDEST_GLIBC
 from binary import Binary
 from process import REPOSITORY, expect, run
 
-from smoke import client, engine, image, isolation, portable, system
+from smoke import client, engine, image, isolation, portable, system, wrappers
 from smoke.isolation import Test
 
 
@@ -44,7 +44,13 @@ def tests(kind: str, binary: Binary, artifact: Path) -> list[Test]:
                 tools.oldest_glibc(binary.architecture)
             return [partial(portable.archive, binary, artifact)]
         case "wheel":
-            return [partial(portable.wheel, binary, artifact)]
+            wrappers.python_packages()
+            examples = [partial(wrappers.wheel, artifact)] if binary.architecture == HOST else []
+            return [partial(portable.wheel, binary, artifact), *examples]
+        case "npm":
+            # npm installs a package only on its own architecture.
+            wrappers.kafkajs()
+            return [partial(wrappers.npm, artifact)] if binary.architecture == HOST else []
         case "deb" | "rpm":
             return [partial(system.installation, binary, artifact)]
     engine.programs()
