@@ -36,30 +36,40 @@ def timed(work: Callable[..., Any], *arguments: Any) -> float:
     return time.monotonic() - began
 
 
-def delaying_proxy(port: int, seconds: float) -> int:
-    """Returns a port that forwards to `port`, and delays the first bytes of each response."""
-    listener = socket.create_server(("127.0.0.1", 0))
+class Proxy:
+    """Forwards to a port, counts the responses, and delays the first bytes of each."""
 
-    def pump(source: socket.socket, sink: socket.socket, turn: list[bool], responds: bool) -> None:
+    def __init__(self, port: int, delay: float) -> None:
+        self.delay = delay
+        self.request_count = 0
+        self.response_size = 0
+        self.counting = threading.Lock()
+        self.listener = socket.create_server(("127.0.0.1", 0), backlog=1024)
+        threading.Thread(target=self.accept, args=[port], daemon=True).start()
+
+    def accept(self, port: int) -> None:
+        while True:
+            client, turn = self.listener.accept()[0], [False]
+            server = socket.create_connection(("127.0.0.1", port))
+            for arguments in [(client, server, turn, False), (server, client, turn, True)]:
+                threading.Thread(target=self.pump, args=arguments, daemon=True).start()
+
+    def pump(
+        self, source: socket.socket, sink: socket.socket, turn: list[bool], responds: bool
+    ) -> None:
         buffer = memoryview(bytearray(1 << 20))
         sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         with suppress(OSError):
             while count := source.recv_into(buffer):
-                if responds and not turn[0]:
-                    time.sleep(seconds)
+                begins_response = responds and not turn[0]
+                with self.counting:
+                    self.request_count += begins_response
+                    self.response_size += count if responds else 0
+                if begins_response:
+                    time.sleep(self.delay)
                 turn[0] = responds
                 sink.sendall(buffer[:count])
             sink.shutdown(socket.SHUT_WR)
-
-    def accept() -> None:
-        while True:
-            client, turn = listener.accept()[0], [False]
-            server = socket.create_connection(("127.0.0.1", port))
-            for arguments in [(client, server, turn, False), (server, client, turn, True)]:
-                threading.Thread(target=pump, args=arguments, daemon=True).start()
-
-    threading.Thread(target=accept, daemon=True).start()
-    return int(listener.getsockname()[1])
 
 
 class Site:
@@ -83,7 +93,12 @@ class Site:
         self.endpoint = f"http://127.0.0.1:{port}"
         self.rclone("lsf :s3:bucket")
         if delay:
-            self.endpoint = f"http://127.0.0.1:{delaying_proxy(port, delay)}"
+            self.add_proxy(delay)
+
+    def add_proxy(self, delay: float) -> Proxy:
+        proxy = Proxy(int(self.endpoint.rpartition(":")[2]), delay)
+        self.endpoint = f"http://127.0.0.1:{proxy.listener.getsockname()[1]}"
+        return proxy
 
     def rclone(self, line: str) -> None:
         line += f" --s3-provider Minio --s3-endpoint {self.endpoint} --s3-access-key-id {KEY}"
@@ -109,7 +124,7 @@ class Site:
 
 
 def wait_until_remote(cluster: Cluster) -> None:
-    while any(it["size"] for it in cluster.run("topic list") if it["name"] == "bulk"):
+    while any(it["size"] != 0 for it in cluster.run("topic list bulk")):
         time.sleep(0.2)
 
 

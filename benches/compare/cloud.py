@@ -224,10 +224,10 @@ def main() -> None:
     add("--ramp-up", type=float, default=8, help="fill the page cache for this many s (8)")
     add("--seconds", type=float, default=10, help="measure this long (10)")
     options = parser.parse_args()
-    if os.geteuid() or not shutil.which("fio"):
-        parser.error("run this as root, with fio installed")
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with tempfile.TemporaryDirectory(prefix="cloud-") as work, ExitStack() as stack:
+        if os.geteuid() or not shutil.which("fio"):
+            parser.error("run this as root, with fio installed")
         comparison = Comparison(stack, Path(work), options)
         for name, binary in [("kafka", None)] * options.kafka + options.synod:
             comparison.run(name, binary, {})

@@ -58,6 +58,8 @@ class Case:
     is_backlog: bool = False
 
 
+RATES = (1_000, 5_000, 10_000, 20_000, 40_000)
+
 CASES = {
     "bulk-1": Case(1),
     "bulk-12": Case(12),
@@ -67,7 +69,7 @@ CASES = {
     "tail-100": Case(100, rate=10_000, producers=2, consumers=1),
     "fan-out-12": Case(12, rate=5_000, consumers=4),
     "backlog-12": Case(12, consumers=1, is_backlog=True),
-}
+} | {f"rate-{rate}": Case(12, rate=rate, consumers=1) for rate in RATES}
 
 # The flags that add a variant of each build, and their variants in systems.py.
 SYNOD_VARIANTS = {"without-wal": "nowal", "one-shard": "oneshard"}

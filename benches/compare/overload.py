@@ -239,12 +239,12 @@ def main() -> None:
     add("--ramp-up", type=float, default=8, help="fill the page cache for this many s (8)")
     add("--seconds", type=float, default=600, help="measure an overload this long (600)")
     options = parser.parse_args()
-    if os.geteuid():
-        parser.error("run this as root")
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     limits = Limits(125e6 * options.scale, 3000 * options.scale, 1000)
     variables = {"SYNOD_STORAGE_RETENTION_CHECK_INTERVAL": "10s"}
     with tempfile.TemporaryDirectory(prefix="overload-") as work, ExitStack() as hardware:
+        if os.geteuid():
+            parser.error("run this as root")
         volumes = [Volume(hardware, Path(work) / f"volume-{it}", limits) for it in range(3)]
         for name, binary in [("kafka", None)] * options.kafka + options.synod:
             with ExitStack() as stack:

@@ -33,6 +33,7 @@ class Server:
     name: str
     port: int
     pid: int
+    http_port: int
 
     def memory_mib(self) -> float:
         """Resident memory without mapped files."""
@@ -49,9 +50,13 @@ class Connection:
     url: str
 
     async def call(self, operation: str, **fields: object) -> Any:
-        body = json.dumps({"QueueUrl": self.url} | fields)
+        target = f"X-Amz-Target: AmazonSQS.{operation}\r\n"
+        return await self.post("/", {"QueueUrl": self.url} | fields, target)
+
+    async def post(self, path: str, fields: dict[str, object], headers: str = "") -> Any:
+        body = json.dumps(fields)
         self.writer.write(
-            f"POST / HTTP/1.1\r\nHost: localhost\r\nX-Amz-Target: AmazonSQS.{operation}\r\n"
+            f"POST {path} HTTP/1.1\r\nHost: localhost\r\n{headers}"
             f"Content-Type: application/x-amz-json-1.0\r\nContent-Length: {len(body)}\r\n\r\n"
             f"{body}".encode()
         )
@@ -59,7 +64,7 @@ class Connection:
         text = await self.reader.readexactly(int(head.split(b"content-length:")[1].split()[0]))
         response = json.loads(text or "{}")
         if head.split()[1] != b"200" or response.get("Failed"):
-            raise SystemExit(f"{operation} failed: {response}")
+            raise SystemExit(f"{headers.strip() or path} failed: {response}")
         return response
 
     async def call_for(self, operation: str, field: str, values: list[str]) -> None:
@@ -106,17 +111,25 @@ async def flow(server: Server, url: str, clients: int, batch: int, seconds: floa
         return sum(await asyncio.gather(*map(work, connections))) / (time.monotonic() - began)
 
 
-async def compare(servers: list[Server], scale: float) -> None:
-    rows = [["clients", "batch", *(f"{it.name}, messages/s" for it in servers), "ratio"]]
+async def compare(servers: list[Server], scale: float) -> list[dict[str, float]]:
     for batch in [1, 10]:
         await flow(servers[1], await new_queue(servers[1]), CLIENTS, batch, 40 * scale)
+    results = []
     for clients, batch in [(CLIENTS, 1), (CLIENTS, 10), (1, 1)]:
         runs = [
             [await flow(it, await new_queue(it), clients, batch, 3 * scale) for it in servers]
             for _ in range(3)
         ]
         ours, theirs = map(statistics.median, zip(*runs, strict=True))
-        rows.append([str(clients), str(batch), *map(number, [ours, theirs, ours / theirs])])
+        results.append({"clients": clients, "batch": batch, "synod": ours, "elasticmq": theirs})
+    return results
+
+
+def print_table(results: list[dict[str, float]]) -> None:
+    rows = [["clients", "batch", "Synod, messages/s", "ElasticMQ, messages/s", "ratio"]]
+    for result in results:
+        rates = [result["synod"], result["elasticmq"], result["synod"] / result["elasticmq"]]
+        rows.append([str(result["clients"]), str(result["batch"]), *map(number, rates)])
     print_rows(rows)
 
 
@@ -154,7 +167,8 @@ def start(stack: ExitStack, name: str, command: list[str | Path], synod: Path) -
     stack.callback(child.kill)
     for line in child.stdout or []:
         if address := line.partition("sqs=127.0.0.1:")[2]:
-            return Server(name, int(address.split()[0]), child.pid)
+            http = line.partition("http=127.0.0.1:")[2] or "0"
+            return Server(name, int(address.split()[0]), child.pid, int(http.split()[0]))
     log.seek(0)
     raise SystemExit(f"{name} did not start: {log.read()}")
 
@@ -175,14 +189,21 @@ def main() -> None:
     parser.add_argument("--only", choices=["flow", "memory"], help="run only this case")
     parser.add_argument("--dir", type=Path, default="target", help="put the data here")
     parser.add_argument("--scale", type=float, default=1, help="multiply counts and durations")
+    parser.add_argument("--json", action="store_true", help="print JSON; needs --only flow")
     arguments = parser.parse_args()
+    if arguments.json and arguments.only != "flow":
+        parser.error("--json needs --only flow")
     _, open_files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (open_files, open_files))
     if arguments.only != "memory":
         with ExitStack() as stack:
             ours = start_synod(stack, arguments.synod, arguments.dir)
             theirs = start(stack, "ElasticMQ", elasticmq(), arguments.synod)
-            asyncio.run(compare([ours, theirs], arguments.scale))
+            results = asyncio.run(compare([ours, theirs], arguments.scale))
+        if arguments.json:
+            print(json.dumps(results, indent=2))
+        else:
+            print_table(results)
     if arguments.only != "flow":
         with ExitStack() as stack:
             asyncio.run(hold(start_synod(stack, arguments.synod, arguments.dir), arguments.scale))
