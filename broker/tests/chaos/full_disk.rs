@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
+use serde_json::json;
 use synod_client::admin::{Admin, NewTopic};
 use synod_client::cluster::TopicPartition;
 use synod_client::consumer::{
@@ -29,6 +30,7 @@ use tokio::time::{Instant, sleep};
 use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::chaos::scrape::{has_said, readiness, says, until};
 use crate::mirror::Cli;
+use crate::registry::{self, Registry};
 use crate::support::broker::Broker;
 use crate::support::cli::{command, printed};
 use crate::support::queues::start_offset;
@@ -247,6 +249,35 @@ fn keys_for_which_there_is_no_space_are_refused_in_etcds_words_until_there_is() 
     }
     let keys = printed(&broker, &["kv", "get", "--prefix", "", "--keys-only"]);
     assert_eq!(keys.lines().count(), count + 1);
+    drop(broker);
+}
+
+#[test]
+#[ignore = "root: mounts small file systems"]
+fn registry_without_space_rejects_new_schemas_and_still_resolves_its_ids() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let disk = SmallDisk::mount(directory.path().join("disk"));
+    let broker = Broker::start_in_with(&disk.0.join("data"), &registry::ARGS);
+    let registry = Registry::at(broker.registry());
+    let padding = "x".repeat(100_000);
+    let text = |size| format!(r#"{{"type":"fixed","name":"F","doc":"{padding}","size":{size}}}"#);
+    let register = |size: usize| {
+        registry.call(&format!("POST /subjects/s{size}/versions"), &json!({"schema": text(size)}))
+    };
+    assert_eq!(register(1)["id"], 1);
+    disk.fill();
+    let mut responses = (2..1000).map(|size| (size, register(size)));
+    let (size, failure) = responses.find(|(_, body)| body["id"].is_null()).expect("a failure");
+    assert!(failure["message"].to_string().contains("is full: free some space"), "{failure}");
+    assert_eq!(registry.get("/schemas/ids/1")["schema"], text(1));
+    disk.empty();
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    while register(size)["id"].is_null() {
+        assert!(Instant::now() < deadline, "{}", broker.stderr());
+    }
+    for id in 1..=size {
+        assert!(registry.get(&format!("/schemas/ids/{id}"))["schema"] == text(id), "the id {id}");
+    }
     drop(broker);
 }
 

@@ -74,6 +74,19 @@ fn permanently_deleted_schema_is_rejected_after_a_while_and_a_soft_deleted_one_i
 }
 
 #[test]
+fn undeleted_topic_has_its_records_and_validates_again() {
+    let (_broker, registry, cli) = start(&[]);
+    cli.run(&format!("topic create t {VALIDATED}"));
+    let id = registry.register("t-value", &order(&[]));
+    assert_eq!(failure(&cli, "t", json!({"value": framed(id, &[2])})), None);
+    cli.run("topic delete t --yes");
+    cli.run("topic undelete t");
+    assert_fails(&cli, "t", json!({"value": framed(id, &[0xff])}), "does not fit schema 1");
+    assert_eq!(failure(&cli, "t", json!({"value": framed(id, &[4])})), None);
+    assert_eq!(cli.run("consume t -e --decode"), "{\"id\":1}\n{\"id\":2}\n");
+}
+
+#[test]
 fn record_name_strategies_look_for_the_name_of_the_type() {
     let (_broker, registry, cli) = start(&[]);
     let strategy = "confluent.key.subject.name.strategy=io.confluent.kafka.serializers.subject.";

@@ -1,7 +1,8 @@
 //! Java, librdkafka and franz-go run transactional pipelines, idempotent writes, a queue and a
 //! KIP-848 group, next to an SQS FIFO queue, scheduled records, compare-and-set on the KV store,
-//! schemas, tiering, backups and a mirror, while disks, clocks and links fail, and brokers are
-//! killed, paused, joined, drained, replaced and removed. See `docs/internals/testing.md`.
+//! schemas, a validated topic, tiering, backups and a mirror, while disks, clocks and links fail,
+//! and brokers are killed, paused, joined, drained, replaced and removed. See
+//! `docs/internals/testing.md`.
 
 mod driver;
 mod faults;
@@ -14,6 +15,7 @@ mod register;
 mod routes;
 mod schedule;
 mod schemas;
+mod validated;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -33,6 +35,7 @@ use self::fifo::Fifo;
 use self::register::Register;
 use self::schedule::Schedule;
 use self::schemas::Schemas;
+use self::validated::Validated;
 use crate::chaos::cluster::TestCluster;
 use crate::chaos::scrape::until;
 use crate::chaos::variable;
@@ -140,6 +143,7 @@ async fn run(seed: u64) -> String {
     let register = Register::start(&cluster, seed);
     let fifo = Fifo::start(register.routes(), seed);
     let schemas = Schemas::start(register.routes(), seed);
+    let validated = Validated::start(&cluster, register.routes(), seed).await;
     let schedule = Schedule::start(admin.cluster(), seed);
 
     let outages =
@@ -161,6 +165,7 @@ async fn run(seed: u64) -> String {
     cluster.run(&format!("topic undelete {UNDELETED}"));
     cluster.judge(deleted).await;
     let (messages, schemas, swaps) = (fifo.judge(), schemas.judge(), register.judge());
+    let valid = validated.judge(admin.cluster()).await;
     let results: Vec<_> = drivers.into_iter().map(Driver::finish).collect();
     let records = judge::topics(admin.cluster(), &results).await;
     let jobs = queue::judge(admin.cluster(), &results, &ends).await;
@@ -172,8 +177,8 @@ async fn run(seed: u64) -> String {
     let failures: Vec<_> = results.iter().map(|result| result.failures.len()).collect();
     format!(
         "no anomaly; {outages:?}; {changes}; {records} records, {swaps} swaps, {jobs}, {timers}, \
-         {messages} SQS messages, {schemas} schemas, transactions committed {commits:?}, \
-         failed {failures:?}"
+         {messages} SQS messages, {schemas} schemas, {valid} validated records, \
+         transactions committed {commits:?}, failed {failures:?}"
     )
 }
 
