@@ -160,8 +160,12 @@ impl Log {
             }
             !synced
         });
-        if self.segment_synced_end == self.end() && self.active.is_open_until_synced() {
-            self.active.close();
+        if self.segment_synced_end == self.end() {
+            if self.active.is_open_until_synced() {
+                self.active.close();
+            }
+            // An overlapping sync leaves this to the log, and a roll would not sync again.
+            self.active.note_fully_synced();
         }
     }
 

@@ -155,6 +155,24 @@ fn overlapping_sync_counts_only_after_the_earlier_ones() {
 }
 
 #[test]
+fn segment_whose_last_sync_overlapped_is_rolled_and_sealed() {
+    let mut log = log(&MemoryStorage::new(0));
+    append(&mut log);
+    sync(&mut log);
+    append(&mut log);
+    let first = log.poll_sync().expect("a sync is due").run();
+    append(&mut log);
+    let second = log.poll_overlapping_sync().expect("a sync is due").run();
+    log.handle_synced(first).expect("synced");
+    assert_eq!(log.handle_synced(second).expect("synced"), 3);
+    let segment = log.active.clone();
+    log.roll().expect("rolled");
+    let seal = maintain_until(&mut log, WorkKind::Seal);
+    log.handle_background(seal.run()).expect("sealed");
+    assert!(segment.kept_file().is_none(), "the seal closes the file");
+}
+
+#[test]
 fn failed_overlapping_sync_invalidates_the_later_ones() {
     let disk = MemoryStorage::new(0);
     let (mut log, [first, second, third]) = with_overlapping_syncs(&disk);

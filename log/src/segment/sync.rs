@@ -35,6 +35,11 @@ impl Segment {
         })
     }
 
+    /// Records that the log has applied the syncs of all batches.
+    pub(crate) fn note_fully_synced(&self) {
+        self.synced_size.store(self.size(), Ordering::Relaxed);
+    }
+
     pub(super) fn sync_file(&self, file: &dyn File) -> io::Result<()> {
         self.note_sync(|| {
             let size = self.size();
