@@ -52,7 +52,8 @@ pub(crate) async fn change(
     header: &RequestHeader,
     mut change: QueueChange,
 ) -> Result<bool, JobError> {
-    let (broker, name) = (context.broker(), &change.name.clone());
+    let broker = context.broker();
+    let name = &change.name.clone();
     let creatable = permissions::check_change(context, &mut change).await?;
     target::check_name(context, name)?;
     let image = context.image();

@@ -39,7 +39,8 @@ pub(crate) async fn delete(
     name: &str,
     deleter: Deleter,
 ) -> Result<Vec<String>, JobError> {
-    let (broker, image) = (context.broker(), context.image());
+    let broker = context.broker();
+    let image = context.image();
     let scope = match deleter {
         Deleter::Command(scope) => scope,
         Deleter::Group => DeletionScope::NoTopics,
@@ -125,7 +126,8 @@ pub(super) async fn undelete(
 ) -> Result<(), JobError> {
     check(context, &[(AlterConfigs, Group)], name)?;
     check(context, &[(Delete, Group)], name)?;
-    let (broker, image) = (context.broker(), context.image());
+    let broker = context.broker();
+    let image = context.image();
     if let Some(deleted) = image.deleted_queue(name).filter(|_| image.queue(name).is_none()) {
         let topics = deleted.topics.iter().filter_map(|id| image.deleted_topic(*id));
         for topic in topics.clone().filter(|it| deleted.queue.topics.contains(&*it.name)) {

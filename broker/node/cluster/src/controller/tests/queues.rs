@@ -63,7 +63,8 @@ fn snapshot_restores_live_and_deleted_queues() {
     cluster.delete_queue("deleted", DeletionScope::NoTopics);
     cluster.delete_queue("both", DeletionScope::AllTopics);
     cluster.create_queue("both");
-    let (image, mut restored) = (&cluster.image, MetadataImage::default());
+    let image = &cluster.image;
+    let mut restored = MetadataImage::default();
     for (offset, record) in (7..).zip(image.parts().unwrap().flat_map(|part| part(image))) {
         restored.apply(offset, &MetadataRecord::decode(&record.encode()).unwrap()).unwrap();
     }
@@ -107,7 +108,8 @@ fn deleted_queue_is_forgotten_with_its_topics_or_after_two_weeks() {
 
 #[test]
 fn older_cluster_gets_the_same_topics_and_configs_without_a_record() {
-    let (mut old, mut new) = (cluster(JOB_LEVEL), cluster(LEVEL));
+    let mut old = cluster(JOB_LEVEL);
+    let mut new = cluster(LEVEL);
     new.create_queue("pay.fifo");
     let request = old.creation("pay.fifo");
     assert!(handle(&old.image, &request, &old.context).is_err());

@@ -67,7 +67,8 @@ impl GroupsSnapshot {
         for id in topics {
             all.insert(*id, (image.topic_by_id(*id)?.partitions.len(), Readers::default()));
         }
-        let (no_facts, no_topics) = (GroupFacts::default(), BTreeSet::new());
+        let no_facts = GroupFacts::default();
+        let no_topics = BTreeSet::new();
         let mut classic =
             BTreeMap::from_iter(self.subscriptions.iter().map(|(group, topics)| (group, topics)));
         let mut add = |group: &Str, facts: &GroupFacts, subscribed: &BTreeSet<Str>| {
