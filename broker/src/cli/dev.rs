@@ -26,14 +26,17 @@ Examples:
   synod dev --brokers 3 -- pytest  # run a command with SYNOD_BROKERS set
   synod dev kill 2";
 
+const USAGE: &str = "\
+synod dev [OPTIONS] [-- <COMMAND>...]
+       synod dev <ACTION>";
+
 /// Settings that the cluster needs to have its own values.
 const RESERVED_SETTINGS: &str = "node_id data_dir cluster join listen listeners advertise \
     peer_listen peer_advertise http_listen kv_listen sqs_listen registry_listen";
 
 /// Arguments of `dev`.
 #[derive(Debug, Args)]
-#[command(after_help = ABOUT, args_conflicts_with_subcommands = true)]
-#[command(subcommand_value_name = "ACTION")]
+#[command(after_help = ABOUT, override_usage = USAGE, subcommand_value_name = "ACTION")]
 pub(super) struct DevArgs {
     #[command(subcommand)]
     subcommand: Option<DevCommand>,
@@ -77,6 +80,12 @@ fn parse_setting(text: &str) -> Result<(String, String), String> {
 
 impl DevArgs {
     pub(super) fn run(self) -> ExitCode {
+        // `args_conflicts_with_subcommands` would also reject `--url` and `--json` before one.
+        if self.subcommand.is_some() && self.describes_new_cluster() {
+            return output::refuse_all(&[
+                "--brokers, --apply and --set start a new cluster; run the action without them",
+            ]);
+        }
         let failed = |error| output::fail(format_args!("{error}"));
         match self.subcommand {
             None => self.start(),
@@ -85,6 +94,10 @@ impl DevArgs {
                 broker::prepare().map_or_else(failed, |()| args.run())
             }
         }
+    }
+
+    fn describes_new_cluster(&self) -> bool {
+        self.brokers != 1 || self.apply.is_some() || !self.set.is_empty()
     }
 
     fn start(self) -> ExitCode {

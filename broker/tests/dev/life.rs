@@ -10,6 +10,7 @@ use std::thread;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{Dev, dev, until};
+use crate::support::cli::json;
 use crate::support::process::{RUN_TIMEOUT, run};
 
 /// The supervisor and its children.
@@ -99,6 +100,17 @@ fn failed_startup_names_its_cause_and_leaves_nothing() {
     command.env("TMPDIR", directory.path().join("absent"));
     let output = run(command, b"", RUN_TIMEOUT);
     assert!(String::from_utf8_lossy(&output.stderr).contains("set TMPDIR"), "{output:?}");
+}
+
+#[test]
+fn only_the_flags_of_an_action_may_precede_it() {
+    let cluster = Dev::start(&[]);
+    let url = cluster.text("control");
+    for flag in ["--brokers=3", "--apply=topics.toml", "--set=shards=1"] {
+        cluster.cli.fails(&format!("dev {flag} --url {url} kill 1"), "start a new cluster");
+    }
+    let status = json(&cluster.cli.run(&format!("dev --json --url {url} status")));
+    assert_eq!(status["brokers"][0]["state"], "running");
 }
 
 #[test]
