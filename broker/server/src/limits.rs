@@ -82,6 +82,12 @@ pub(crate) const HAND_OVER_TIME_PER_PARTITION: Duration = Duration::from_micros(
 /// Upper limit on the total timeout for handing over leaderships.
 pub(crate) const MAX_HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How much of that timeout a stopping broker spends serving its clients after the handover.
+///
+/// In a rolling restart, a client that loses this broker before it has connected to the new leader
+/// has seen every broker fail. It then bootstraps again, which can deadlock librdkafka 2.16.
+pub(crate) const CLIENT_MOVE_TIME: Duration = Duration::from_millis(500);
+
 // Docker kills a container ten seconds after it has asked it to stop.
 const _: () = assert!(MAX_HAND_OVER_TIMEOUT.as_secs() + STOP_TIMEOUT.as_secs() < 10);
 

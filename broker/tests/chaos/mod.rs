@@ -34,6 +34,7 @@ mod redirects;
 mod reserve;
 mod schedules;
 pub(crate) mod scrape;
+mod shutdown;
 mod soak;
 mod stalled_disk;
 mod suite;

@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use synod_log::key::PartitionKey;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::broker::Broker;
-use crate::limits::{HAND_OVER_TIME_PER_PARTITION, HAND_OVER_TIMEOUT, MAX_HAND_OVER_TIMEOUT};
+use crate::limits::{
+    CLIENT_MOVE_TIME, HAND_OVER_TIME_PER_PARTITION, HAND_OVER_TIMEOUT, MAX_HAND_OVER_TIMEOUT,
+};
 use synod_node::controller::request::ShutDown;
 
 /// Least time between two looks at whether the next leaders are there.
@@ -41,6 +43,10 @@ pub(super) async fn hand_over(broker: &Broker) {
         Err(_) => {
             tracing::warn!("timed out waiting for new leaders of some partitions; stopping anyway")
         }
+    }
+    if !led.is_empty() && broker.metrics().connections.open.value() > 0 {
+        tracing::info!("waiting for clients to connect to the new leaders");
+        sleep_until(deadline.min(Instant::now() + CLIENT_MOVE_TIME)).await;
     }
 }
 
