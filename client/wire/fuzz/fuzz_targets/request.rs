@@ -1,6 +1,9 @@
 //! Fuzzes request decoding: every accepted frame must round-trip through the encoder.
 #![no_main]
 
+#[path = "../checks.rs"]
+mod checks;
+
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use synod_wire::{
@@ -32,7 +35,7 @@ fn check<R: synod_wire::Request>(header: &RequestHeader, mut body: Reader) {
     );
     let frame = frame.expect("what was decoded has a form").to_body();
     let (again_header, again) = decode_request::<R>(frame).expect("the form decodes");
-    assert_eq!((&again_header, &again), (header, &request));
+    checks::assert_unchanged((header, &request), (&again_header, &again));
 }
 
 fuzz_target!(|data: &[u8]| {

@@ -3,6 +3,9 @@
 //! The first two bytes choose API and version.
 #![no_main]
 
+#[path = "../checks.rs"]
+mod checks;
+
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use synod_wire::{Request, decode_response, encode_response, for_each_request, messages};
@@ -20,7 +23,7 @@ fn check<R: Request>(body: Bytes, version: i16) {
     let frame = encode_response(header.correlation_id, version, &response)
         .expect("what was decoded has a form");
     let again = decode_response::<R>(frame.to_body(), version).expect("the form decodes");
-    assert_eq!(again, (header, response));
+    checks::assert_unchanged((header, response), again);
 }
 
 fuzz_target!(|data: &[u8]| {
