@@ -20,8 +20,14 @@ impl Drop for Process {
     }
 }
 
-/// Starts MinIO with TLS.
+/// Starts MinIO with TLS and an empty bucket.
 pub(super) fn start() -> (Store, Process) {
+    let (store, minio) = start_without_bucket();
+    mc(&store, "mb minio/bucket");
+    (store, minio)
+}
+
+pub(super) fn start_without_bucket() -> (Store, Process) {
     let mut store = Store::new();
     let (path, address) = (
         store.directory.path(),
@@ -31,7 +37,7 @@ pub(super) fn start() -> (Store, Process) {
     for (from, to) in [("node-1.pem", "public.crt"), ("node-1.key", "private.key")] {
         fs::rename(path.join("certs").join(from), path.join("certs").join(to)).expect("a file");
     }
-    fs::create_dir_all(path.join("data/bucket")).expect("a directory");
+    fs::create_dir_all(path.join("data")).expect("a directory");
     let mut minio = Command::new(install::minio());
     minio
         .args([
@@ -63,7 +69,7 @@ pub(super) fn start() -> (Store, Process) {
     );
     set_credentials(&store, KEYS);
     until(|| TcpStream::connect(address).is_ok());
-    mc(&store, "ls minio/bucket");
+    mc(&store, "ls minio");
     (store, minio)
 }
 

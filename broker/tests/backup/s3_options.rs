@@ -15,8 +15,7 @@ use crate::support::guarded;
 #[test]
 #[ignore = "interop"]
 fn uploads_to_a_bucket_with_object_lock_have_a_checksum_and_are_encrypted() {
-    let (store, _minio) = minio::start();
-    mc(&store, "rb minio/bucket");
+    let (store, _minio) = minio::start_without_bucket();
     mc(&store, "mb --with-lock minio/bucket");
     mc(&store, "retention set --default compliance 1d minio/bucket");
     let (_broker, cli) = store.start(&[
