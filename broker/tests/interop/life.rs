@@ -199,10 +199,10 @@ async fn kafkas_tools_see_and_change_the_cluster() {
         &bootstrap,
         &[
             step(FEATURES, "describe").shows("synod.version").shows("FinalizedVersionLevel: 9"),
-            step(FEATURES, "upgrade --feature synod.version=9").shows("was upgraded to 9"),
+            step(FEATURES, "upgrade --feature synod.version=10").shows("was upgraded to 10"),
             step(FEATURES, "upgrade --feature synod.version=10")
                 .fails()
-                .shows("supports only cluster version 9"),
+                .shows("supports only cluster version 10"),
             step(FEATURES, "downgrade --feature synod.version=4")
                 .fails()
                 .shows("cannot be lowered"),

@@ -29,8 +29,9 @@ pub use internal_topics::{
 pub use membership::Membership;
 pub use names::{METADATA_TOPIC, learn as learn_names, named, named_all, note as note_name};
 pub use record::{
-    ARCHIVE_LEVEL, CLAIMS_LEVEL, DEFINITION_LEVEL, GROWTH_LEVEL, JOB_LEVEL, LEVEL, MIRROR_LEVEL,
-    MetadataRecord, PAGE_LEVEL, QUEUE_LEVEL, SCHEMA_LEVEL, SQS_LEVEL, TRANSACTION_LEVEL,
+    ARCHIVE_LEVEL, CLAIMS_LEVEL, DEFAULTS_LEVEL, DEFINITION_LEVEL, GROWTH_LEVEL, JOB_LEVEL, LEVEL,
+    MIRROR_LEVEL, MetadataRecord, PAGE_LEVEL, QUEUE_LEVEL, SCHEMA_LEVEL, SQS_LEVEL,
+    TRANSACTION_LEVEL,
 };
 pub use replica_change::ReplicaChange;
 pub use topic_map::TopicMap;

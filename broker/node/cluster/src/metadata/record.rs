@@ -275,7 +275,7 @@ impl From<MirrorChange> for MetadataRecord {
 /// What this version understands: the metadata records up to [`MetadataRecord::SnapshotEnded`], and
 /// all that has a level below. Nothing is written, and nothing offered to clients, that a
 /// registered broker would refuse.
-pub const LEVEL: u16 = PIN_LEVEL;
+pub const LEVEL: u16 = DEFAULTS_LEVEL;
 
 /// From this level on brokers know of compaction.
 pub const COMPACTION_LEVEL: u16 = 1;
@@ -344,6 +344,9 @@ pub const RETIRED_ROUND_LEVEL: u16 = 9;
 
 /// The level from which there is a schema registry, and topics can validate their records.
 pub const SCHEMA_LEVEL: u16 = 9;
+
+/// The level from which the cluster keeps the stored state that its safe defaults need.
+pub const DEFAULTS_LEVEL: u16 = 10;
 
 /// The cluster without its topics, as a snapshot has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
