@@ -198,9 +198,9 @@ async fn kafkas_tools_see_and_change_the_cluster() {
     run_on(
         &bootstrap,
         &[
-            step(FEATURES, "describe").shows("synod.version").shows("FinalizedVersionLevel: 9"),
+            step(FEATURES, "describe").shows("synod.version").shows("FinalizedVersionLevel: 10"),
             step(FEATURES, "upgrade --feature synod.version=10").shows("was upgraded to 10"),
-            step(FEATURES, "upgrade --feature synod.version=10")
+            step(FEATURES, "upgrade --feature synod.version=11")
                 .fails()
                 .shows("supports only cluster version 10"),
             step(FEATURES, "downgrade --feature synod.version=4")
