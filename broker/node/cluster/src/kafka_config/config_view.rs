@@ -129,6 +129,15 @@ impl ConfigView<'_> {
         Effective::of(key, self.followed(key, key.follows))
     }
 
+    /// Whether only the built-in `retention.ms` applies to a topic with these settings.
+    #[must_use]
+    pub fn has_default_retention(&self, configs: &ConfigMap) -> bool {
+        topic_key("retention.ms").is_some_and(|key| {
+            !configs.contains_key(key.name)
+                && self.topic_default(key).source == ConfigSource::Default
+        })
+    }
+
     /// The values of all settings on a topic that sets none.
     #[must_use]
     pub fn topic_defaults(&self) -> ConfigMap {
@@ -356,6 +365,20 @@ mod tests {
     }
 
     #[test]
+    fn retention_is_the_default_only_if_no_setting_gives_it_a_value() {
+        let is_default = |dynamic: &[_], fixed: &[_]| {
+            let (image, statics) = (image(dynamic), statics(fixed).unwrap());
+            let view = ConfigView { image: &image, statics: &statics, broker: BrokerId(1) };
+            TopicConfig::new(image.topic("t").unwrap(), &view).has_default_retention
+        };
+        assert!(is_default(&[], &[("retention.bytes", "9")]));
+        let week = "604800000";
+        assert!(!is_default(&[(ConfigScope::Topic(id()), "retention.ms", week)], &[]));
+        assert!(!is_default(&[(ALL, "log.retention.ms", week)], &[]));
+        assert!(!is_default(&[], &[("retention.ms", week)]));
+    }
+
+    #[test]
     fn defaults_in_the_configuration_are_checked() {
         let error = statics(&[("segment.bytes", "1")]).unwrap_err();
         assert!(error.message.contains("segment.bytes"), "{error}");
@@ -396,6 +419,7 @@ mod tests {
             compact: true,
             compression: Some(synod_wire::batch::Compression::Zstd),
             retention: None,
+            has_default_retention: false,
             retention_size: Some(12),
             segment_size: 1 << 30,
             segment_age: Duration::from_secs(60),

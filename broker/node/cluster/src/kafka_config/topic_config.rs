@@ -33,6 +33,9 @@ pub struct TopicConfig {
     pub compression: Option<Compression>,
     /// Age beyond which segments are dropped; `None`: never.
     pub retention: Option<Duration>,
+    /// No setting has chosen `retention`. It then counts from the append, and spares unfinished
+    /// jobs and dead letters.
+    pub has_default_retention: bool,
     /// Size in bytes beyond which segments are dropped; `None`: never.
     pub retention_size: Option<u64>,
     /// Size in bytes at which a segment is sealed.
@@ -186,6 +189,7 @@ impl TopicConfig {
             compact: (has_policy("compact") && may_compact) || is_internal,
             compression: compression_of(&text("compression.type")),
             retention: limit("retention.ms").map(Duration::from_millis),
+            has_default_retention: view.has_default_retention(&topic.configs),
             retention_size: limit("retention.bytes"),
             segment_size: size("segment.bytes").min(longest),
             segment_age: millis("segment.ms"),
