@@ -6,12 +6,14 @@
 //!
 //! Sizes are estimates of heap use, the same on every broker.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex};
 
 use synod_cluster::config::{ByteSize, MemoryConfig};
+use synod_wire::Str;
 
 use crate::topic_metrics::Counter;
 
@@ -29,7 +31,12 @@ pub struct Budgets {
     pub open_transactions: Arc<Budget>,
     pub queues: Arc<Budget>,
     pub schemas: Arc<Budget>,
+    /// The groups that are deleted when `offsets` runs short.
+    pub abandoned_groups: Arc<Evictable>,
 }
+
+/// The sizes of owners, by the time of their last use and their name.
+pub type Evictable = Mutex<BTreeMap<(i64, Str), u64>>;
 
 impl Budgets {
     pub fn new(config: &MemoryConfig) -> Budgets {
@@ -62,6 +69,7 @@ impl Budgets {
             ),
             queues: budget("queues", config.queues, "stop unused share groups"),
             schemas: budget("schemas", config.schemas, "delete unused schemas permanently"),
+            abandoned_groups: Arc::default(),
         }
     }
 

@@ -61,6 +61,8 @@ pub(super) async fn set_up(cluster: &TestCluster) {
         cluster.create_with(&[topic], 3, &[&aging, configs].concat()).await;
     }
     cluster.run("queue create workers --topic jobs --ordering key --backoff 20ms");
+    cluster.run("queue create quiet");
+    cluster.run("queue send quiet only-record");
 }
 
 impl Churn {
@@ -110,12 +112,12 @@ async fn topic(cluster: Cluster, name: &str) -> Outcome {
     replay(cluster, name).await
 }
 
-/// The group and its offsets are left to expire.
+/// The group reads all records of its topic, so that it and its offsets expire.
 async fn group(cluster: Cluster, name: &str, round: u64) -> Outcome {
     let protocol = [GroupProtocol::Classic, GroupProtocol::Consumer][round as usize % 2];
     let config = ConsumerConfig::default().group(GroupConfig::new(name).protocol(protocol));
     let mut consumer = Consumer::new(cluster, config)?;
-    consumer.subscribe(["events"])?;
+    consumer.subscribe(["quiet"])?;
     consumer.next().await?;
     consumer.commit().await?;
     consumer.close().await;

@@ -11,6 +11,7 @@ use synod_replica::host::TopicService;
 use synod_replica::memory::Budgets;
 use synod_wire::{Str, Uuid};
 
+use super::abandoned::Abandoned;
 use super::cause::Cause;
 use super::classic::group::{Group, Phase};
 use super::config::STEP_MS;
@@ -35,6 +36,7 @@ pub struct Coordinator {
     pub(super) context: GroupContext,
     pub(super) modern: ModernContext,
     pub(super) retention: Retention,
+    pub(super) abandoned: Abandoned,
     /// The latest epoch that it drew for a partition state.
     pub(super) state_epoch: u64,
     reminders: Option<Reminders>,
@@ -91,6 +93,7 @@ impl TopicService for Coordinator {
     type Request = GroupRequest;
 
     fn connect(&mut self, port: Port) {
+        self.retention.logs.connect(port.clone());
         self.reminders = Some(Reminders::new(port));
     }
 
@@ -212,6 +215,7 @@ impl Coordinator {
             },
             modern: ModernContext::default(),
             retention: Retention::default(),
+            abandoned: Abandoned::new(&Budgets::default()),
             state_epoch: 0,
             reminders: None,
             shown,
@@ -223,6 +227,7 @@ impl Coordinator {
     #[must_use]
     pub fn with_budgets(mut self, budgets: &Budgets) -> Self {
         self.context.memory = Arc::new(GroupMemory::new(budgets));
+        self.abandoned = Abandoned::new(budgets);
         self
     }
 

@@ -11,6 +11,7 @@
 //! This module does no I/O and reads no clock: a [`Host`](synod_replica::host::Host) passes in
 //! requests, ticks and decided records, and appends the proposals to the log.
 
+mod abandoned;
 mod admin;
 mod cause;
 mod classic;
@@ -36,6 +37,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 mod timers;
+mod unread;
 
 pub use cause::Cause;
 pub use coordinator::Coordinator;

@@ -1,6 +1,7 @@
 //! A coordinator and its log without a broker: records are decided when the test says so, and after
 //! each step the live state is compared with a replay.
 
+mod abandoned;
 mod consumers;
 mod conversion;
 mod hosted;
