@@ -17,6 +17,7 @@ use crate::access::connect::Connect;
 use crate::arguments::complete;
 use crate::arguments::schedule::ScheduleArgs;
 use crate::arguments::topic_names::{suggestion, warn_if_mistyped};
+use crate::records::ImportCheck;
 use crate::records::format::unescape;
 use crate::records::input::{Cut, Input, MAX_RECORD_SIZE, Piece};
 use crate::records::json::{self, Given};
@@ -129,11 +130,14 @@ pub(crate) async fn run(args: ProduceArgs) -> Result<(), Failure> {
         .map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))?;
     let mut source = Source { pieces, progress, in_bytes: in_bytes.is_some() };
     let mut sent = Sent::new(args.json);
+    let check = ImportCheck::new(cluster.clone(), shape.topic.clone());
     let limit = args.count.unwrap_or(u64::MAX);
     let is_interrupted = tokio::select! {
         biased;
         () = stop::asked() => true,
-        ended = send(&producer, &mut source, limit, &mut shape, &mut sent) => ended.map(|()| false)?,
+        ended = send(&producer, &check, &mut source, limit, &mut shape, &mut sent) => {
+            ended.map(|()| false)?
+        }
     };
     let interrupted =
         |count, more| Failure::failed(format!("interrupted: {count} records were written{more}"));
@@ -169,6 +173,7 @@ struct Source {
 /// the records that it has sent are still delivered.
 async fn send(
     producer: &Producer,
+    check: &ImportCheck,
     source: &mut Source,
     limit: u64,
     shape: &mut Shape,
@@ -199,6 +204,11 @@ async fn send(
         });
         let taken = match record {
             Ok(Some(mut record)) => {
+                let rejection = check.rejection(&record).await;
+                if let Some(reason) = rejection.unwrap_or_else(|error| Some(error.to_string())) {
+                    sent.fail(number, reason);
+                    break;
+                }
                 if has_schedule_id {
                     sent.settle_all().await?;
                     sent.matched = producer.route_scheduled(&mut record).await?;

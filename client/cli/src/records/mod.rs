@@ -6,6 +6,7 @@ mod filter;
 #[cfg(test)]
 pub(crate) mod fixtures;
 pub(crate) mod format;
+mod import;
 pub(crate) mod input;
 pub(crate) mod json;
 mod json_path;
@@ -17,6 +18,7 @@ use std::io;
 pub use body::{BodyFormat, parse_body};
 pub use decoding::{Decoder, Decoding, Part};
 pub use filter::Filter;
+pub use import::ImportCheck;
 pub use json_text::{indent, tokens};
 use synod_client_core::consumer::{ConsumerRecord, Start};
 use synod_client_core::producer::Receipt;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use synod_client::cli::records::{BodyFormat, parse_body};
+use synod_client::cli::records::{BodyFormat, ImportCheck, parse_body};
 use synod_client::producer::{Producer, ProducerConfig, ProducerRecord, Receipt};
 use synod_client::{Cluster, Error};
 use tokio::task::coop::consume_budget;
@@ -46,6 +46,14 @@ pub(crate) async fn produce(
     let cluster = request.cluster().await?;
     let producer = request.client()?.producer(cluster.clone())?;
     find_or_create(&cluster, topic).await?;
+    let check = ImportCheck::new(cluster.clone(), topic.into());
+    for (line, record) in &records {
+        if let Some(reason) = check.rejection(record).await? {
+            return Err(Problem::bad_request(format!(
+                "line {line}: {reason}; nothing was written"
+            )));
+        }
+    }
     let routed = stream::iter(&mut records).map(|(_, record)| producer.route_scheduled(record));
     let matches: Vec<_> = routed.buffered(LOOKUPS).try_collect().await?;
     let total = records.len();

@@ -87,6 +87,12 @@ impl ProducerRecord {
         }
     }
 
+    /// The [timestamp](Self::timestamp) that it was given, if any.
+    #[must_use]
+    pub fn given_timestamp(&self) -> Option<i64> {
+        self.timestamp
+    }
+
     /// The key; records with the same key go to the same partition.
     pub fn key(mut self, key: impl Into<Bytes>) -> Self {
         self.key = Some(key.into());
