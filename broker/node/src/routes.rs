@@ -4,13 +4,13 @@ use crate::calls::{Append, AppendAccepted, Route, Trim};
 use crate::deduplication::AppendOnce;
 use crate::groups::CopyOffsets;
 use crate::groups::partition_state::{
-    CopyState, DropStates, PeekState, ReadOffsets, ReadPositions, ReadState, ReadTopics, ReadUse,
-    WritePages, WriteState,
+    CopyState, DropStates, HasOffsets, PeekState, ReadOffsets, ReadPositions, ReadState,
+    ReadTopics, ReadUse, WritePages, WriteState,
 };
 use crate::kv::Forwarder;
 use crate::queues::{FindTime, Receive, ReceiveRuns, Resume, Update, Watch};
 use crate::schedule::CountPending;
-use crate::transactions::{serve_verification, write_markers};
+use crate::transactions::{HasUnfinishedCommits, serve_verification, write_markers};
 
 /// One route for each kind of call.
 pub fn routes(kv: &Forwarder) -> Vec<Route> {
@@ -33,6 +33,9 @@ pub fn routes(kv: &Forwarder) -> Vec<Route> {
         Route::of::<Resume>(),
         Route::of::<CopyOffsets>(),
         Route::of::<CopyState>(),
+        // The deletion of internal topics.
+        Route::of::<HasOffsets>(),
+        Route::of::<HasUnfinishedCommits>(),
         // Queue operations without a session.
         Route::of::<AppendAccepted>(),
         Route::of::<AppendOnce>(),

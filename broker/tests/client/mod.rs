@@ -4,6 +4,7 @@
 mod admin;
 mod consumer_protocol;
 mod groups;
+mod kept;
 mod queue_admin;
 mod queue_work;
 mod safeguards;

@@ -10,7 +10,7 @@
 //! | `cleanup.policy` | accepted as in Kafka, but compaction always applies and retention never |
 //! | `segment.bytes` | accepted, capped at [`INTERNAL_SEGMENT_SIZE`] |
 //! | Metadata for a missing topic | does not create it |
-//! | DeleteTopics | as in Kafka: deletes the topic and all its state |
+//! | DeleteTopics | rejected while it holds offsets or unfinished commits; otherwise final |
 
 use std::collections::BTreeMap;
 

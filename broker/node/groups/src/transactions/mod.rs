@@ -34,6 +34,7 @@ mod rules;
 mod state;
 #[cfg(test)]
 mod tests;
+mod unfinished;
 mod verification;
 
 pub use coordinator::Coordinator;
@@ -44,6 +45,7 @@ pub use record::TransactionRecord;
 pub use request::{End, Ended, Init, Next, TransactionRequest};
 pub use state::{Outcome, Phase, Producer, Transaction, TransactionsState};
 pub use synod_cluster::metadata::internal_topics::TRANSACTIONS_TOPIC;
+pub use unfinished::HasUnfinishedCommits;
 pub use verification::{Verification, serve_verification};
 
 /// How long markers and verifications wait for another broker.

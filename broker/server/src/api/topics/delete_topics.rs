@@ -11,6 +11,7 @@ use synod_wire::security::Operation::Describe;
 use synod_wire::security::ResourceType::Topic;
 use synod_wire::{ErrorCode, RequestHeader, Str, Uuid};
 
+use super::internal_topics::check_deletable;
 use super::mutations;
 use super::mutations::{in_parts, sift};
 use crate::api::deletion_log::Requester;
@@ -75,7 +76,7 @@ pub(crate) async fn handle(
         (state.clone(), Requester(context, header).begin("topic deletion", &name))
     }));
     let refs = refs.into_iter().map(|(_, topic)| topic).collect();
-    let work = async { Ok(in_parts(refs, |it| context.controller().delete_topics(it)).await) };
+    let work = async { Ok(delete(context, refs).await) };
     let outcomes = within(request.timeout_ms, work).await;
     let outcomes = outcomes.unwrap_or_else(|error| vec![Err(error); asked.len()]);
     for ((state, deletion), outcome) in asked.into_iter().zip(outcomes) {
@@ -84,6 +85,28 @@ pub(crate) async fn handle(
         responses.push(result);
     }
     DeleteTopicsResponse { responses, ..DeleteTopicsResponse::default() }
+}
+
+/// The outcomes are in the order of `topics`.
+async fn delete(context: &Context, topics: Vec<TopicRef>) -> Vec<Result<DeletedTopic, AdminError>> {
+    let image = context.image();
+    let mut allowed = Vec::new();
+    let mut rejections = Vec::new();
+    for (index, topic) in topics.into_iter().enumerate() {
+        let name = match &topic {
+            TopicRef::Name(name) => name.as_str(),
+            TopicRef::Id(id) => image.topic_by_id(*id).map_or("", |it| &it.name),
+        };
+        match check_deletable(context, name).await {
+            Ok(()) => allowed.push(topic),
+            Err(error) => rejections.push((index, error)),
+        }
+    }
+    let mut outcomes = in_parts(allowed, |it| context.controller().delete_topics(it)).await;
+    for (index, error) in rejections {
+        outcomes.insert(index, Err(error));
+    }
+    outcomes
 }
 
 fn disabled(named: Vec<DeleteTopicState>, version: i16) -> DeleteTopicsResponse {

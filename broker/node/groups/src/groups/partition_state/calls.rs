@@ -9,6 +9,7 @@ use synod_log::key::PartitionKey;
 use synod_replica::calls::{Call, Calls};
 
 use super::pages::WritePages;
+use super::readers::GroupsSnapshot;
 use super::record::PartitionState;
 use super::request::{
     PeekState, ReadState, StateChange, StateError, StateRead, StateRequest, States, WriteState,
@@ -116,7 +117,29 @@ impl Call for DropStates {
     }
 }
 
-/// Asks a user partition for the offsets from its log start to its high watermark, for the lag.
+/// Asks a coordinator whether it has any committed offset, or the state of any queue or schedule.
+/// It needs cluster version 10.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct HasOffsets;
+
+impl Call for HasOffsets {
+    const KIND: i16 = -71;
+    type Response = Option<bool>;
+
+    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
+        let reply = reply.map(|snapshot: Result<GroupsSnapshot, GroupError>| {
+            Some(snapshot.ok()?.state.groups().any(|(_, facts)| {
+                !facts.offsets.is_empty()
+                    || !facts.pending.is_empty()
+                    || !facts.partitions.is_empty()
+            }))
+        });
+        calls.serve(key, GroupRequest::State(StateRequest::Snapshot(reply)));
+    }
+}
+
+/// Asks a user partition for the offsets from its log start to its high watermark. The response is
+/// `None` until its leader is ready, because the high watermark may be too low before.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct ReadOffsets;
 
@@ -126,6 +149,7 @@ impl Call for ReadOffsets {
     type Response = Option<Range<u64>>;
 
     fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
-        reply.send(calls.view(key).map(|view| view.start()..view.high_watermark()));
+        let view = calls.view(key).filter(|view| view.leading_round().is_some());
+        reply.send(view.map(|view| view.start()..view.high_watermark()));
     }
 }

@@ -19,7 +19,7 @@ mod request;
 mod rules;
 mod service;
 
-pub use calls::{DropStates, GroupUse, ReadOffsets, ReadTopics, ReadUse};
+pub use calls::{DropStates, GroupUse, HasOffsets, ReadOffsets, ReadTopics, ReadUse};
 pub use copied::CopyState;
 pub(super) use pages::Pages;
 pub use pages::{PageRecord, WritePages};
