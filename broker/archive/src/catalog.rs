@@ -92,6 +92,8 @@ impl Archive {
     /// Deletes a backup's entry. Cleanup then deletes the objects that nothing else needs.
     pub(crate) async fn delete_backup(&self, info: &BackupInfo, force: bool) -> Result {
         self.require(StoreAccess::Full)?;
+        self.check_fence().await?;
+        self.require_sole_copy()?;
         let clusters = self.survey(&mut Seen::default()).await?;
         let directory = names::readers(info);
         let readers = self.list(&directory).await?;
@@ -105,9 +107,13 @@ impl Archive {
         for reader in readers {
             self.delete(&format!("{directory}/{reader}")).await?;
         }
-        // Otherwise it runs after object_store.cleanup_interval.
-        drop(self.call_all::<()>(self.image().controller_id().as_slice(), Request::Cleanup).await);
+        self.request_cleanup().await;
         Ok(())
+    }
+
+    /// If this fails, the cleanup runs after `object_store.cleanup_interval`.
+    pub(crate) async fn request_cleanup(&self) {
+        drop(self.call_all::<()>(self.image().controller_id().as_slice(), Request::Cleanup).await);
     }
 
     /// Whether a cluster has marked any backup as in use. If it has ended right after that, the

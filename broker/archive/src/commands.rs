@@ -56,6 +56,7 @@ pub(crate) async fn serve(archive: &Archive, command: BackupCommand) -> Result<V
             archive.delete_backup(&archive.find(&backup).await?.info, force).await?.into()
         }
         BackupCommand::AdoptCluster(id) => adopt(archive, id).await?.into(),
+        BackupCommand::TakeOverObjectStore => take_over(archive).await?.into(),
         BackupCommand::CleanObjectStore(request) => {
             cleanup::check_version(archive)?;
             let controller = archive.image().controller_id();
@@ -83,6 +84,7 @@ async fn check(archive: &Archive) -> Result<Vec<String>> {
 
 async fn adopt(archive: &Archive, id: String) -> Result {
     archive.require(StoreAccess::NoDelete)?;
+    archive.check_fence().await?;
     let clusters = archive.survey(&mut cleanup::seen(archive).await?).await?;
     if id == archive.cluster_id() || !(clusters.contains(&id) || archive.is_reader(&id).await?) {
         let id = shown(&id);
@@ -109,6 +111,15 @@ async fn adopt(archive: &Archive, id: String) -> Result {
         archive.publish_claims().await?;
     }
     archive.expect(|| archive.image().catalog().state.adopted.contains(&id)).await
+}
+
+async fn take_over(archive: &Archive) -> Result {
+    archive.require(StoreAccess::NoDelete)?;
+    archive.check_marker().await?;
+    archive.take_over().await?;
+    archive.check_fence().await?;
+    archive.request_cleanup().await;
+    Ok(())
 }
 
 fn new_topic_id(archive: &Archive) -> TopicId {

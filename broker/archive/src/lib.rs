@@ -7,11 +7,12 @@
 //! | module | content |
 //! |---|---|
 //! | `commands`, `status`, `inspect` | what operators request, with and without a cluster |
-//! | `jobs`, `scrub`, `cleanup` | the work of the controller's broker |
+//! | `jobs`, `scrub`, `cleanup`, `renewal` | the work of the controller's broker |
 //! | `peers` | its requests to the other brokers |
 //! | `leader` | the uploads and downloads of a partition's leader |
 //! | `cache` | reads by consumers |
 //! | `catalog`, `sharing` | this cluster's backups, and the other clusters in the store |
+//! | `fence` | other copies of this cluster in the store |
 //! | `verify`, `rebuild` | finding corrupt objects, and replacing lost manifests |
 //! | `entries`, `manifest`, `objects` | backups, lists of objects and single objects in the store |
 //! | `format` | names and encodings |
@@ -23,6 +24,7 @@ mod commands;
 mod context;
 mod entries;
 mod fault;
+mod fence;
 pub mod format;
 mod hub;
 mod inspect;
@@ -33,6 +35,7 @@ mod manifest;
 mod objects;
 mod peers;
 mod rebuild;
+mod renewal;
 mod scrub;
 mod service;
 mod sharing;

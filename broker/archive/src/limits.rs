@@ -1,5 +1,8 @@
 //! The sizes and times of transfers.
 
+/// A restore skips far more leader epochs than the old cluster has used since the backup.
+pub(crate) const SKIPPED_ROUNDS: u32 = 100_000;
+
 /// Sizes that only tests change. Transfers and cache together take at most 256 MiB.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {

@@ -60,7 +60,7 @@ pub(crate) struct Objects {
     pub(crate) access: StoreAccess,
     pub(crate) limits: Limits,
     /// Makes the names of new objects unique.
-    random: u64,
+    pub(crate) random: u64,
     counter: Cell<u64>,
     transfers: Semaphore,
     /// By direction.
@@ -165,21 +165,32 @@ impl Objects {
         self.transfer().await
     }
 
-    /// Stores an object under a new name with this prefix.
+    /// Stores an object under a new name with this prefix. The name ends with the checksum, because
+    /// two copies of a virtual machine's memory count the same numbers.
     pub(crate) async fn put(&self, prefix: &str, parts: Vec<Bytes>) -> Result<ObjectRef> {
-        let name = format!("{prefix}{:016x}", self.random.wrapping_add(self.next_number()));
-        self.put_as(name, parts).await
+        let nonce = self.random.wrapping_add(self.next_number());
+        self.put_named(|crc32| format!("{prefix}{nonce:016x}{crc32:08x}"), parts).await
     }
 
     pub(crate) async fn put_as(&self, name: String, parts: Vec<Bytes>) -> Result<ObjectRef> {
+        self.put_named(|_| name, parts).await
+    }
+
+    async fn put_named(
+        &self,
+        name_with: impl FnOnce(u32) -> String,
+        parts: Vec<Bytes>,
+    ) -> Result<ObjectRef> {
         self.require(StoreAccess::NoDelete)?;
         let mut hasher = crc32fast::Hasher::new();
         let size = parts.iter().map(|part| part.len() as u64).sum();
         parts.iter().for_each(|part| hasher.update(part));
+        let crc32 = hasher.finalize();
+        let name = name_with(crc32);
         self.throttle(Direction::Upload, size).await;
         self.retry("write", &name, || self.store.put(&name, parts.clone()), Ok).await?;
         self.hub.stats().uploaded_size += size;
-        Ok(ObjectRef { name, size, crc32: hasher.finalize() })
+        Ok(ObjectRef { name, size, crc32 })
     }
 
     /// Ignores the download limit, because uploads read manifests and markers.

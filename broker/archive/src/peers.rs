@@ -138,9 +138,16 @@ impl Archive {
         })
     }
 
+    /// Precedes all work that writes to the store.
+    pub(crate) async fn check_store(&self) -> Result {
+        self.require_unfenced()?;
+        self.check_marker().await?;
+        self.check_fence().await
+    }
+
     /// Checks that the store is the one that the cluster has used so far, and not, for example, the
     /// empty mount point of a shared directory. The first use checks that all brokers share it.
-    pub(crate) async fn check_store(&self) -> Result {
+    pub(crate) async fn check_marker(&self) -> Result {
         let marker = || self.image().catalog().state.marker.clone();
         loop {
             let old = marker();

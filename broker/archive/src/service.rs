@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::future::{LocalBoxFuture, join5};
+use futures_util::future::{LocalBoxFuture, join, join5};
 use futures_util::{StreamExt, stream};
 use serde::Serialize;
 use synod_node::metadata::archive::Extent;
@@ -20,6 +20,7 @@ use crate::jobs;
 use crate::jobs::cut;
 use crate::leader::{Leader, Scope, Tiering};
 use crate::peers::Request;
+use crate::renewal;
 use crate::scrub;
 
 /// Connects the archive to a broker whose shards have not started. The result makes the future, on
@@ -58,7 +59,7 @@ fn start(
             dispatch,
             periodic,
             jobs::run(&archive),
-            scrub::run(&archive),
+            join(scrub::run(&archive), renewal::run(&archive)),
             cleanup::run(&archive),
         )
         .await;

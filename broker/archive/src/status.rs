@@ -8,6 +8,7 @@ use synod_node::text::shown;
 use synod_wire::backup::{ArchiveStatus, BackupInfo, JobStatus};
 
 use crate::context::millis;
+use crate::fence;
 
 /// The status for `synod backup status`, the console and the metrics.
 pub fn status(image: &MetadataImage, config: &Config) -> ArchiveStatus {
@@ -50,9 +51,11 @@ pub(crate) fn corrupt_backup(BackupInfo { name, .. }: &BackupInfo) -> String {
 fn problems(image: &MetadataImage) -> Vec<String> {
     let catalog = image.catalog();
     let corrupt = catalog.state.corrupt_backups.iter().filter_map(|id| catalog.backup(*id));
-    let mut all = Vec::from_iter(corrupt.map(|backup| corrupt_backup(&backup.info)));
+    let conflict = catalog.state.fence.conflict;
+    let mut all = Vec::from_iter(conflict.map(|conflict| fence::describe(conflict).to_owned()));
+    all.extend(corrupt.map(|backup| corrupt_backup(&backup.info)));
     all.extend(image.topics().filter_map(|topic| unreadable_records(topic)));
-    let blocked = catalog.state.cleanup.problem.as_ref();
+    let blocked = catalog.state.cleanup.problem.as_ref().filter(|_| conflict.is_none());
     all.extend(blocked.map(|problem| format!("cannot delete all unused objects: {problem}")));
     all
 }

@@ -20,14 +20,14 @@ impl Store {
     }
 
     #[track_caller]
-    fn remove(&self, text: &str) {
+    pub(super) fn remove(&self, text: &str) {
         let removed = self.having(text).into_iter().flat_map(fs::remove_file);
         assert!(removed.count() > 0, "no object has {text}");
     }
 }
 
 /// Is in every manifest.
-const MANIFEST: &str = "max_timestamp";
+pub(super) const MANIFEST: &str = "max_timestamp";
 
 #[test]
 fn lost_manifests_are_rebuilt_from_the_data_objects() {

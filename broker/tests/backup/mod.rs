@@ -3,6 +3,7 @@
 mod azurite;
 mod cleanup;
 mod combinations;
+mod copies;
 mod corruption;
 mod faults;
 mod minio;

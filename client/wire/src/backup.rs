@@ -41,6 +41,8 @@ pub enum BackupCommand {
     },
     /// Takes over the backups and objects of a cluster that no longer exists.
     AdoptCluster(String),
+    /// Makes this copy of the cluster the only one that writes to the store and deletes there.
+    TakeOverObjectStore,
     /// Returns the [`CleanupReport`], or `null` if the command must be repeated to get it.
     CleanObjectStore(CleanupRequest),
     /// Ends the pause of retention that follows the restore of a cluster.
@@ -139,7 +141,8 @@ pub struct ArchiveStatus {
     pub jobs: Vec<JobStatus>,
     /// The tiered topics, with their bytes in the store.
     pub tiered: Vec<(String, u64)>,
-    /// Corrupt backups, unreadable tiered records and a blocked cleanup, each with its remedy.
+    /// Another copy of the cluster, corrupt backups, unreadable tiered records and a blocked
+    /// cleanup, each with its remedy.
     #[serde(default)]
     pub problems: Vec<String>,
     /// Set while retention is paused after a restore: what to check before resuming it.

@@ -82,7 +82,8 @@ fn is_enabled(archive: &Archive) -> bool {
     let image = archive.image();
     let state = &image.catalog().state;
     let uses_store = state.marker.is_some() || state.claims_number > 0 || !state.adopted.is_empty();
-    uses_store && image.has_level(CLAIMS_LEVEL) && archive.access != StoreAccess::ReadOnly
+    let may_write = archive.access != StoreAccess::ReadOnly && archive.require_unfenced().is_ok();
+    uses_store && image.has_level(CLAIMS_LEVEL) && may_write
 }
 
 fn problem(result: &Result<CleanupReport>) -> Option<String> {

@@ -89,6 +89,12 @@ impl<'a> Cleaner<'a> {
                 return Ok(CleanupReport::default());
             }
         }
+        if let Err(conflict) = archive.require_sole_copy() {
+            return Ok(CleanupReport {
+                problems: vec![conflict.to_string()],
+                ..Default::default()
+            });
+        }
         let backups = archive.read_entries(&seen.backups, archive.own_backups()).await?;
         seen.backups = backups.iter().map(|backup| names::entry_file(&backup.info)).collect();
         let image = archive.image();

@@ -161,6 +161,9 @@ impl Sweep<'_> {
         let free_count = MAX_CANDIDATE_COUNT.saturating_sub(self.waiting_count);
         let (due, waiting) = earlier.review(unused, self.times, free_count);
         if !self.is_dry_run && !due.is_empty() {
+            // A pass can take hours.
+            self.archive.check_fence().await?;
+            self.archive.require_sole_copy()?;
             tracing::info!(directory, count = due.len(), "deleting unused objects");
             let deletions = stream::iter(&due).map(|object| {
                 tracing::debug!(object, "deleting an unused object");

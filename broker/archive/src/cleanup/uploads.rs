@@ -62,7 +62,8 @@ mod tests {
 
     #[test]
     fn only_an_upload_that_the_roots_account_for_is_settled() {
-        let upload = Upload { topic: crate::testing::topic(1), round: 3, version: 8 };
+        let upload =
+            Upload { topic: crate::testing::topic(1), round: 3, version: 8, uploader: None };
         let at = |round, version| Pointer::At { round, version };
         for (case, at_start, latest, expected) in [
             ("its version is decided", at(3, 8), at(3, 8), Settled),

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use synod_log::PartitionKey;
 use synod_node::metadata::TopicId;
+use synod_node::metadata::archive::FencingToken;
 use synod_wire::Uuid;
 use synod_wire::backup::BackupInfo;
 
@@ -74,6 +75,44 @@ impl ClaimsFile {
     }
 }
 
+/// Has the [`FenceFile`]s of all copies of a cluster.
+pub(crate) fn fence(cluster: &str) -> String {
+    directory(cluster, "fence")
+}
+
+/// An object of which only the name counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FenceFile {
+    Token(FencingToken),
+    /// Says that a copy with a token of this term is fenced.
+    Report {
+        term: u64,
+    },
+}
+
+impl FenceFile {
+    pub(crate) fn name(self, cluster: &str) -> String {
+        let directory = fence(cluster);
+        match self {
+            FenceFile::Token(FencingToken { term, number, nonce }) => {
+                format!("{directory}/{term}.{number}.{nonce}")
+            }
+            FenceFile::Report { term } => format!("{directory}/{term}.fenced"),
+        }
+    }
+
+    pub(crate) fn parse(file: &str) -> Option<FenceFile> {
+        let (term, rest) = file.split_once('.')?;
+        let term = term.parse().ok()?;
+        if rest == "fenced" {
+            return Some(FenceFile::Report { term });
+        }
+        let (number, nonce) = rest.split_once('.')?;
+        let number = number.parse().ok()?;
+        Some(FenceFile::Token(FencingToken { term, number, nonce: nonce.parse().ok()? }))
+    }
+}
+
 pub(crate) fn parse_topic(text: &str) -> Option<TopicId> {
     text.parse().ok().map(|Uuid(id)| TopicId::from_bytes(id))
 }
@@ -84,22 +123,28 @@ pub(crate) struct Upload {
     pub(crate) topic: TopicId,
     pub(crate) round: u32,
     pub(crate) version: u64,
+    /// The process that made it. Release 0.4.0 did not name it.
+    pub(crate) uploader: Option<u32>,
 }
 
 impl Upload {
     /// What the names of its objects begin with. A restored topic shares objects with its origin,
     /// and so its directory.
     pub(crate) fn prefix(self, cluster: &str, origin: Option<TopicId>, index: u32) -> String {
-        let Upload { topic, round, version } = self;
+        let Upload { topic, round, version, uploader } = self;
+        let uploader = uploader.map(|id| format!("{id:08x}.")).unwrap_or_default();
         let directory = partition(cluster, origin.unwrap_or(topic).partition(index));
-        format!("{directory}/{version}.{round}.{topic}.")
+        format!("{directory}/{version}.{round}.{topic}.{uploader}")
     }
 
     pub(crate) fn parse(file: &str) -> Option<Upload> {
         let mut parts = file.split('.');
         let version = parts.next()?.parse().ok()?;
         let round = parts.next()?.parse().ok()?;
-        Some(Upload { topic: parse_topic(parts.next()?)?, round, version })
+        let topic = parse_topic(parts.next()?)?;
+        // The last part is the nonce.
+        let uploader = parts.rev().nth(1).and_then(|id| u32::from_str_radix(id, 16).ok());
+        Some(Upload { topic, round, version, uploader })
     }
 }
 
@@ -120,10 +165,23 @@ mod tests {
 
     #[test]
     fn restored_topic_uploads_into_the_directory_of_its_origin() {
-        let upload = Upload { topic: topic(2), round: 3, version: 4 };
-        let name = upload.prefix("c", Some(topic(1)), 5) + "random";
-        let (directory, file) = name.rsplit_once('/').unwrap();
-        assert_eq!(directory, partition("c", topic(1).partition(5)));
-        assert_eq!(Upload::parse(file), Some(upload));
+        for uploader in [None, Some(0xab)] {
+            let upload = Upload { topic: topic(2), round: 3, version: 4, uploader };
+            let name = upload.prefix("c", Some(topic(1)), 5) + "0123";
+            let (directory, file) = name.rsplit_once('/').unwrap();
+            assert_eq!(directory, partition("c", topic(1).partition(5)));
+            assert_eq!(Upload::parse(file), Some(upload));
+        }
+    }
+
+    #[test]
+    fn fence_files_are_parsed_and_other_files_ignored() {
+        let token = FencingToken { term: 1, number: 2, nonce: u64::MAX };
+        for file in [FenceFile::Token(token), FenceFile::Report { term: 3 }] {
+            assert_eq!(FenceFile::parse(file.name("c").rsplit('/').next().unwrap()), Some(file));
+        }
+        for foreign in [".DS_Store", "1.2", "1.2.3.tmp"] {
+            assert_eq!(FenceFile::parse(foreign), None, "{foreign}");
+        }
     }
 }

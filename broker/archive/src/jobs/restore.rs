@@ -15,11 +15,11 @@ use super::losses::Missing;
 use super::transfer::{Transfer, share};
 use crate::fault::{Fault, Result};
 use crate::format::{self, SavedTopic, names};
+use crate::limits::SKIPPED_ROUNDS;
 use crate::peers::{Request, Restoration};
 use crate::status::default_warnings;
 
-/// Far more leader epochs and producer ids than the old cluster has used since the backup.
-const SKIPPED_ROUNDS: u32 = 100_000;
+/// Far more producer ids than the old cluster has used since the backup.
 const SKIPPED_PRODUCER_IDS: u64 = 1 << 32;
 
 /// Most metadata records of one step.

@@ -19,8 +19,8 @@ pub(crate) use restore::unfinished_transactions;
 pub(crate) use save::Scope;
 use synod_log::PartitionKey;
 use synod_node::controller::archive::ArchiveRequest;
-use synod_node::metadata::TopicId;
 use synod_node::metadata::archive::Archived;
+use synod_node::metadata::{DEFAULTS_LEVEL, TopicId};
 use synod_node::partition::PartitionView;
 pub(crate) use tiering::Tiering;
 
@@ -34,13 +34,18 @@ pub(crate) struct Leader {
     archive: Rc<Archive>,
     view: Arc<PartitionView>,
     round: u32,
+    /// Identifies this process in the names of its uploads.
+    uploader: u32,
 }
 
 impl Leader {
     pub(crate) fn of(archive: &Rc<Archive>, key: PartitionKey) -> Result<Leader> {
         let led = archive.calls.view(key).and_then(|view| Some((view.leading_round()?, view)));
         let (round, view) = led.ok_or_else(|| unavailable("the partition has no leader"))?;
-        Ok(Leader { archive: archive.clone(), view, round })
+        // After a takeover, it also differs from a copy of this process's memory.
+        let identity = [archive.random, archive.fence().token.term].map(u64::to_be_bytes);
+        let uploader = crc32fast::hash(identity.as_flattened());
+        Ok(Leader { archive: archive.clone(), view, round, uploader })
     }
 
     fn topic(&self) -> TopicId {
@@ -92,8 +97,11 @@ impl Leader {
     }
 
     /// Has the controller decide the version after that of `next`, and waits until it is in force.
-    async fn commit(&self, next: Archived) -> Result {
+    async fn commit(&self, mut next: Archived) -> Result {
         let version = next.version + 1;
+        if self.archive.image().has_level(DEFAULTS_LEVEL) {
+            next.uploaders.add(version, self.uploader);
+        }
         let index = self.view.key().partition;
         let next = Arc::new(Archived { version, round: self.round, ..next });
         self.archive

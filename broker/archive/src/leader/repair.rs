@@ -115,7 +115,14 @@ impl Leader {
         Sources {
             cluster: self.archive.cluster_id(),
             origin: next.origin.unwrap_or(self.topic()).partition(self.view.key().partition),
-            last: Upload { topic: self.topic(), round: next.round, version: next.version },
+            last: Upload {
+                topic: self.topic(),
+                round: next.round,
+                version: next.version,
+                uploader: None,
+            },
+            uploaders: next.uploaders.clone(),
+            first_round: next.restored.map_or(0, |(round, _)| round),
             inherited_end: next.restored.map_or(0, |(_, end)| end.min(next.local_start)),
         }
     }

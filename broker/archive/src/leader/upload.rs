@@ -131,7 +131,12 @@ impl Leader {
 
     /// What the names of the objects for the version after this one begin with.
     pub(super) fn prefix(&self, last: &Archived) -> String {
-        let upload = Upload { topic: self.topic(), round: self.round, version: last.version + 1 };
+        let upload = Upload {
+            topic: self.topic(),
+            round: self.round,
+            version: last.version + 1,
+            uploader: Some(self.uploader),
+        };
         upload.prefix(&self.archive.cluster_id(), last.origin, self.view.key().partition)
     }
 

@@ -1,8 +1,8 @@
 //! Replaces a lost manifest by reading all data objects in its partition's directories.
 //!
-//! These also have the objects of failed uploads, and of topics and clusters that were restored
-//! from the same origin and then went on differently. Offsets whose records are in doubt stay
-//! unreadable.
+//! These also have the objects of failed uploads, of copies of this cluster, and of topics and
+//! clusters that were restored from the same origin and then went on differently. Offsets whose
+//! records are in doubt stay unreadable.
 
 mod cover;
 
@@ -12,11 +12,12 @@ use bytes::Bytes;
 use cover::{Found, Part, cover};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use synod_log::PartitionKey;
-use synod_node::metadata::archive::{Extent, ObjectRef};
+use synod_node::metadata::archive::{Extent, ObjectRef, Uploaders};
 
 use crate::fault::{Result, split_corrupt};
 use crate::format::names::{self, Upload};
 use crate::format::{Data, decode_head};
+use crate::limits::SKIPPED_ROUNDS;
 use crate::objects::{MAX_OBJECT_SIZE, Objects};
 use crate::verify::check_batches;
 
@@ -41,6 +42,9 @@ pub(crate) struct Sources {
     pub(crate) origin: PartitionKey,
     /// The last one that was decided.
     pub(crate) last: Upload,
+    pub(crate) uploaders: Uploaders,
+    /// The round with which a restored partition began.
+    pub(crate) first_round: u32,
     /// Before this offset, a restored partition has the objects of other topics and clusters.
     pub(crate) inherited_end: u64,
 }
@@ -49,12 +53,25 @@ impl Sources {
     /// The end of the offsets that an upload may provide.
     fn end_of(&self, cluster: &str, upload: Upload) -> u64 {
         if cluster != self.cluster || upload.topic != self.last.topic {
-            self.inherited_end
-        } else if upload.version <= self.last.version && upload.round <= self.last.round {
+            if self.is_from_before_restore(upload) { self.inherited_end } else { 0 }
+        } else if self.was_decided(upload) {
             u64::MAX
         } else {
             0
         }
+    }
+
+    /// Other restores of the same origin, such as drills, have skipped as many rounds as this one.
+    fn is_from_before_restore(&self, upload: Upload) -> bool {
+        upload.round < self.first_round.saturating_sub(SKIPPED_ROUNDS / 2)
+    }
+
+    /// Whether its version is decided, and as far as is known by the process that uploaded it.
+    fn was_decided(&self, upload: Upload) -> bool {
+        let uploader = self.uploaders.of(upload.version);
+        upload.version <= self.last.version
+            && upload.round <= self.last.round
+            && uploader.is_none_or(|uploader| upload.uploader == Some(uploader))
     }
 }
 

@@ -33,6 +33,7 @@ impl Archive {
 
     /// The controller allocates their number, so claims from older metadata never replace them.
     pub(crate) async fn publish_claims(&self) -> Result {
+        self.check_fence().await?;
         let own = self.cluster_id();
         let older = self.list_claims(&own).await?;
         let allocated = || self.image().catalog().state.claims_number;

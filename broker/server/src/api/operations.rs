@@ -134,6 +134,7 @@ static OPERATIONS: &[Operation] = operations! {
         "cancel_archive_job": AlterCluster, Changes, BACKUP_AUDIT;
         "delete_backup": AlterCluster, Changes, BACKUP_AUDIT;
         "adopt_cluster": AlterCluster, Changes, BACKUP_AUDIT;
+        "take_over_object_store": AlterCluster, Changes, BACKUP_AUDIT;
         "clean_object_store": AlterCluster, Changes, BACKUP_AUDIT;
         "resume_retention": AlterCluster, Changes, BACKUP_AUDIT;
     }

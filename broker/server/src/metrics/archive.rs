@@ -49,7 +49,8 @@ pub(super) fn archive(out: &mut Encoder, (stats, status): &(Stats, ArchiveStatus
     let running = status.jobs.iter().find(|it| it.state == JobState::Running);
     let is_retrying = running.is_some_and(|it| it.problem.is_some());
     write("synod_backup_retrying", Gauge, help, u8::from(is_retrying).into());
-    let help = "Corrupt backups, topics with unreadable tiered records, and a blocked cleanup.";
+    let help =
+        "Corrupt backups, unreadable tiered topics, a blocked cleanup, and a cloned cluster.";
     write("synod_object_store_problems", Gauge, help, status.problems.len() as f64);
     let help = "1 while retention is paused after a restore.";
     let is_paused = status.paused_retention.is_some();

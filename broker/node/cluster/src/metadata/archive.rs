@@ -72,6 +72,34 @@ pub struct Archived {
     pub own_start: u64,
     #[serde(default, skip_serializing_if = "is_default")]
     pub repair: Repair,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub uploaders: Uploaders,
+}
+
+/// The processes that have made a partition's latest versions, each with its first version.
+///
+/// A copy of the cluster counts the same versions and rounds, so only the process tells its
+/// uploads apart.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Uploaders(Vec<(u64, u32)>);
+
+impl Uploaders {
+    /// Limits the metadata of a partition. The cleanup deletes the foreign uploads of older ones.
+    const MAX_COUNT: usize = 8;
+
+    /// Records the process that makes the newest version.
+    pub fn add(&mut self, version: u64, uploader: u32) {
+        if self.of(version) != Some(uploader) {
+            self.0.push((version, uploader));
+            self.0.drain(..self.0.len().saturating_sub(Self::MAX_COUNT));
+        }
+    }
+
+    /// `None` for a version before the recorded ones.
+    #[must_use]
+    pub fn of(&self, version: u64) -> Option<u32> {
+        self.0.iter().rfind(|(first, _)| *first <= version).map(|(_, uploader)| *uploader)
+    }
 }
 
 /// The pass that reads a tiered partition's objects, and replaces those that are corrupt.
@@ -198,6 +226,62 @@ pub struct ArchiveState {
     /// Set from a restore until the operator resumes retention: the old cluster's topic defaults.
     #[serde(default, skip_serializing_if = "is_default")]
     pub retention_pause: Option<ConfigMap>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub fence: Fence,
+}
+
+/// Of all copies of a cluster, only the one with the greatest token in the store may write there.
+/// A token is decided before it is stored, so a greater one than the own is another copy's.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct FencingToken {
+    /// Counts the operator's takeovers.
+    pub term: u64,
+    /// Counts the renewals.
+    pub number: u64,
+    /// Differs between two copies that renew the same token.
+    pub nonce: u64,
+}
+
+/// This copy's right to the cluster's directories in the store.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fence {
+    pub token: FencingToken,
+    /// The controller's round at the last renewal.
+    pub round: Option<u32>,
+    /// Stays until a takeover.
+    pub conflict: Option<Conflict>,
+}
+
+/// What the store has shown of another copy of this cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Conflict {
+    /// It has a smaller token, and may be the original. So this one writes, but deletes nothing.
+    Contested,
+    /// It has a greater token. This one neither writes nor deletes.
+    Fenced,
+}
+
+/// What a listing shows of all copies of a cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FenceListing {
+    pub greatest: FencingToken,
+    /// The latest term in which a copy has reported that it is fenced.
+    pub contested_term: Option<u64>,
+}
+
+impl Fence {
+    /// The conflict that a listing adds to the known one. Only the controller can be sure of it,
+    /// because any other broker may not know the latest own token yet.
+    #[must_use]
+    pub fn new_conflict(&self, listing: &FenceListing) -> Option<Conflict> {
+        let found = if listing.greatest > self.token {
+            Some(Conflict::Fenced)
+        } else {
+            (listing.contested_term == Some(self.token.term)).then_some(Conflict::Contested)
+        };
+        found.filter(|_| found > self.conflict)
+    }
 }
 
 /// The result of the last pass that deletes unused objects.
@@ -272,4 +356,17 @@ pub enum ArchiveChange {
     BackupAdded(Arc<Backup>),
     BackupDeleted(u64),
     PartitionSet(TopicId, u32, Arc<Archived>),
+}
+
+#[test]
+fn only_the_latest_uploaders_are_kept_each_with_its_first_version() {
+    let mut uploaders = Uploaders::default();
+    for version in 2..20 {
+        uploaders.add(version, version as u32 / 2);
+    }
+    assert_eq!(uploaders.0.len(), Uploaders::MAX_COUNT);
+    assert_eq!(
+        [3, 4, 5, 6, 99].map(|it| uploaders.of(it)),
+        [None, Some(2), Some(2), Some(3), Some(9)]
+    );
 }

@@ -25,6 +25,8 @@ pub enum BackupCommand {
     Delete(DeleteArgs),
     /// Take over the backups and objects of a cluster that no longer exists
     Adopt(AdoptArgs),
+    /// Make this copy of a cloned or rolled-back cluster the one that writes to the object store
+    TakeOver(TakeOverArgs),
     /// Search for unused objects now, and delete those whose grace period has passed
     Cleanup(CleanupArgs),
     /// Resume the retention that the restore of this cluster has paused
@@ -122,6 +124,16 @@ pub struct AdoptArgs {
     pub(super) cluster: String,
     /// Do not prompt for confirmation
     #[arg(long)]
+    pub(super) yes: bool,
+    #[command(flatten)]
+    pub(super) admin: AdminArgs,
+}
+
+/// Arguments of `backup take-over`.
+#[derive(Debug, Args)]
+pub struct TakeOverArgs {
+    /// Do not ask for confirmation; required if there is no terminal
+    #[arg(short, long)]
     pub(super) yes: bool,
     #[command(flatten)]
     pub(super) admin: AdminArgs,

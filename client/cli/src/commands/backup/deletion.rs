@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use serde_json::json;
 use synod_wire::backup::{ArchiveStatus, BackupCommand as Command, CleanupReport, CleanupRequest};
 
-use super::args::{AdoptArgs, CleanupArgs, DeleteArgs, ResumeArgs};
+use super::args::{AdoptArgs, CleanupArgs, DeleteArgs, ResumeArgs, TakeOverArgs};
 use super::{send, send_again};
 use crate::inspection::retention::Preview;
 use crate::terminal::amounts::counted;
@@ -38,6 +38,16 @@ pub(super) async fn adopt(AdoptArgs { cluster, yes, admin }: AdoptArgs) -> Resul
     confirm(yes, &format!("If cluster {cluster} still exists, it may lose its tiered records."))?;
     admin.admin().await?.backup_command(Command::AdoptCluster(cluster.clone())).await?;
     admin.show(&json!({ "adopted": cluster }), |_| print(&format!("adopted cluster {cluster}\n")))
+}
+
+pub(super) async fn take_over(TakeOverArgs { yes, admin }: TakeOverArgs) -> Result<(), Failure> {
+    confirm(
+        yes,
+        "All other copies of this cluster will stop uploading, and lose the tiered records that \
+         this one does not need.",
+    )?;
+    admin.admin().await?.backup_command(Command::TakeOverObjectStore).await?;
+    admin.show(&json!({ "taken_over": true }), |_| print("took over the object store\n"))
 }
 
 pub(super) async fn cleanup(

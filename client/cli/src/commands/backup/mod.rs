@@ -69,6 +69,7 @@ async fn dispatch(command: BackupCommand, read: Option<ReadStore>) -> Result<(),
         BackupCommand::Verify(args) => inspect::verify(args, read).await,
         BackupCommand::Delete(args) => deletion::delete(args).await,
         BackupCommand::Adopt(args) => deletion::adopt(args).await,
+        BackupCommand::TakeOver(args) => deletion::take_over(args).await,
         BackupCommand::Cleanup(args) => deletion::cleanup(args).await,
         BackupCommand::ResumeRetention(args) => deletion::resume_retention(args).await,
     }

@@ -1,10 +1,12 @@
 //! Controller requests about the object store, from partition leaders, jobs and operators.
 
+mod fence;
 mod jobs;
 mod settings;
 
 use std::sync::Arc;
 
+pub use fence::FenceChange;
 pub use jobs::{JobStep, RestoredTopic};
 use serde::{Deserialize, Serialize};
 pub(super) use settings::check_tiering;
@@ -15,7 +17,8 @@ use crate::metadata::archive::{
     ArchiveChange, ArchiveState, Archived, CleanupState, ObjectRef, Task,
 };
 use crate::metadata::{
-    ARCHIVE_LEVEL, AdminError, AdminErrorKind, CLAIMS_LEVEL, MetadataImage, MetadataRecord, TopicId,
+    ARCHIVE_LEVEL, AdminError, AdminErrorKind, CLAIMS_LEVEL, DEFAULTS_LEVEL, MetadataImage,
+    MetadataRecord, TopicId,
 };
 use crate::planted::{PlantedBug, is_planted};
 
@@ -56,6 +59,7 @@ pub enum ArchiveRequest {
         is_intact: bool,
     },
     ResumeRetention,
+    Fence(FenceChange),
 }
 
 impl ArchiveRequest {
@@ -72,6 +76,7 @@ impl ArchiveRequest {
             {
                 CLAIMS_LEVEL
             }
+            Self::Fence(_) => DEFAULTS_LEVEL,
             _ => ARCHIVE_LEVEL,
         }
     }
@@ -138,11 +143,16 @@ pub(super) fn handle(
             Vec::from_iter(set_verified(image, *backup, *is_intact))
         }
         ArchiveRequest::ResumeRetention => vec![changed(image, |it| it.retention_pause = None)],
+        ArchiveRequest::Fence(change) => {
+            let known = image.catalog().state.fence;
+            let next = fence::next(known, *change, image.controller_round());
+            Vec::from_iter((next != known).then(|| changed(image, |it| it.fence = next)))
+        }
     })?;
     Ok(draft.finish(false))
 }
 
-/// This is all the fencing of uploads: objects count only once their version is decided.
+/// Fences the uploads of old leaders: objects count only once their version is decided.
 fn set_partition(image: &MetadataImage, topic: TopicId, index: u32, next: &Archived) -> Records {
     let partition =
         image.partition(topic, index).ok_or_else(|| rejected("The topic is deleted."))?;
