@@ -57,6 +57,8 @@ pub(crate) struct Archive {
     /// The step that is running for each partition.
     pub(crate) steps: RefCell<BTreeMap<PartitionKey, Shared<Task<Result>>>>,
     pub(crate) oldest: RefCell<BTreeMap<PartitionKey, Oldest>>,
+    /// The backup job for which the earlier objects of a partition were looked for.
+    pub(crate) checked_for: RefCell<BTreeMap<PartitionKey, Option<u64>>>,
     pub(crate) is_cleanup_due: Cell<bool>,
     /// The newest first.
     pub(crate) requested_cleanups: RefCell<Vec<RequestedCleanup>>,
@@ -146,6 +148,7 @@ impl Archive {
             marking: Mutex::default(),
             steps: RefCell::default(),
             oldest: RefCell::default(),
+            checked_for: RefCell::default(),
             is_cleanup_due: Cell::default(),
             requested_cleanups: RefCell::default(),
             cold_read_due_ms: Mutex::default(),

@@ -85,6 +85,36 @@ fn full_backup_replaces_a_corrupt_tiered_object_or_says_that_it_cannot() {
 }
 
 #[test]
+fn incremental_backup_uploads_a_missing_shared_object_again_or_is_partial() {
+    let store = Store::new();
+    let (_broker, cli) = store.start(&[]);
+    cli.run("topic create tiered -c remote.storage.enable=true");
+    for topic in ["plain", "tiered"] {
+        cli.feed(&format!("produce {topic}"), &format!("{topic}-record"));
+    }
+    cli.run("backup create first --wait");
+    let objects = store.objects("/topics/");
+    cli.run("backup create unchanged --wait");
+    assert_eq!(store.objects("/topics/"), objects, "intact objects are shared");
+    assert!(!cli.run("backup status").contains("corrupt"));
+
+    for (topic, previous) in [("plain", "unchanged"), ("tiered", "plain")] {
+        store.remove(&format!("{topic}-record"));
+        cli.run(&format!("backup create {topic} --wait"));
+        cli.run(&format!("backup verify {topic}"));
+        cli.until("backup status", &format!("backup {previous} is corrupt"));
+    }
+
+    cli.run("topic alter tiered --set local.retention.ms=1");
+    cli.wait_until_remote("tiered");
+    store.remove("tiered-record");
+    for name in ["holed", "still-holed"] {
+        let lack = "tiered-0: offsets 0 to 0: tiered objects are corrupt";
+        cli.fails(&format!("backup create {name} --wait"), lack);
+    }
+}
+
+#[test]
 fn restore_skips_corrupt_only_on_request_and_names_it() {
     let store = Store::new();
     let (_broker, old) = store.start(&[]);

@@ -1,5 +1,9 @@
 //! Uploads a partition up to its position in a backup's cut.
 
+use std::ops::Range;
+
+use synod_node::metadata::archive::{Archived, Extent};
+use synod_node::metadata::named;
 use synod_node::partition::Position;
 
 use super::Leader;
@@ -20,9 +24,73 @@ impl Leader {
         let progress = || {
             let progress = self.saved(&cut, scope)?;
             self.view.set_unsaved(self.reconciled(&self.archived()).end()..cut.end);
-            Ok(progress)
+            Ok(if self.is_checked() { progress } else { Progress::At(cut.start) })
         };
-        self.drive(progress, |leader| leader.upload(cut.start, cut.end)).await
+        let Position { start, end, .. } = cut;
+        let step = |leader: Leader| async move {
+            match leader.is_checked() {
+                true => leader.upload(start, end).await,
+                false => Box::pin(leader.check_shared(start..end)).await,
+            }
+        };
+        let progress = self.drive(progress, step).await;
+        if let Ok(Progress::Done(_)) = progress {
+            self.archive.checked_for.borrow_mut().remove(&self.view.key());
+        }
+        progress
+    }
+
+    fn job(&self) -> Option<u64> {
+        self.archive.image().catalog().state.job.as_ref().map(|job| job.status.id)
+    }
+
+    fn is_checked(&self) -> bool {
+        self.archive.checked_for.borrow().get(&self.view.key()) == Some(&self.job())
+    }
+
+    /// Makes sure that the backup shares no missing object with tiering or with earlier backups.
+    async fn check_shared(self, offsets: Range<u64>) -> Result {
+        let job = self.job();
+        let known = self.archived();
+        let next = self.reconciled(&known);
+        let shared = next.root.and_then(|root| root.within(&offsets));
+        let mut missing = self.archive.find_missing(shared).await?;
+        // A repair has tried these, and they make the backup partial.
+        let unreadable = known.unreadable().unwrap_or_default();
+        missing.retain(|extent| extent.start < unreadable.start || unreadable.end < extent.end);
+        if let Some(first) = missing.first() {
+            // In a directory that is not mounted, all objects seem to be missing.
+            self.archive.check_store().await?;
+            tracing::error!(
+                partition = %named(self.view.key()), object = first.object.name,
+                count = missing.len(),
+                "objects of earlier uploads are missing; uploading their records again. Check the \
+                 store's lifecycle rules, and older backups with `synod backup verify`"
+            );
+            let known = Archived { generation: next.generation, ..known };
+            self.commit(without(known, &missing)).await?;
+            if let Err(reason) = self.check_last_backup().await {
+                tracing::warn!(%reason, "cannot check the last backup; run `synod backup verify`");
+            }
+        }
+        self.archive.checked_for.borrow_mut().insert(self.view.key(), job);
+        Ok(())
+    }
+
+    /// Marks it as corrupt if it lacks objects of this partition, which raises the alert.
+    async fn check_last_backup(&self) -> Result {
+        let archive = &self.archive;
+        let image = archive.image();
+        let is_unmarked = |id| !image.catalog().state.corrupt_backups.contains(&id);
+        let last = image.catalog().backups.last();
+        let Some(last) = last.filter(|backup| is_unmarked(backup.info.id)) else { return Ok(()) };
+        let root = archive.contents(last).await?.partitions().find_map(|(topic, index, saved)| {
+            saved.root.clone().filter(|_| topic.id.partition(index) == self.view.key())
+        });
+        if archive.find_missing(root).await?.is_empty() {
+            return Ok(());
+        }
+        archive.record_verified(&last.info, false).await
     }
 
     fn saved(&self, cut: &Position, scope: Scope) -> Result<Progress> {
@@ -53,4 +121,16 @@ impl Leader {
             root: known.root.and_then(|root| root.within(&(start..cut.end))),
         }))
     }
+}
+
+/// A tiered partition repairs the missing objects, and any other is uploaded again.
+fn without(mut archived: Archived, missing: &[Extent]) -> Archived {
+    if !archived.is_tiered {
+        return Archived { root: None, ..archived };
+    }
+    let all = missing.iter().map(|extent| extent.start..extent.end);
+    let all = all.chain([archived.repair.unchecked]).filter(|offsets| !offsets.is_empty());
+    let joined = all.reduce(|a, b| a.start.min(b.start)..a.end.max(b.end));
+    archived.repair.unchecked = joined.unwrap_or_default();
+    archived
 }
