@@ -241,3 +241,33 @@ fn copy_with_record_protection_follows_no_trim_or_shorter_retention_and_can_be_p
     assert_eq!(new.records("t").len(), 12);
     assert!(new.run("topic describe t").contains("54321"));
 }
+
+#[test]
+fn topics_have_the_protections_of_their_source_after_a_promotion_or_a_failover() {
+    for command in ["promote old --yes --wait=60", "failover old --yes"] {
+        let (mut source, old) = start(&[]);
+        let (_target, new) = start(&[]);
+        old.run("topic create kept lifted -c deletion.protection=true");
+        for topic in ["ledger", "fenced"] {
+            old.produce(topic, 0..3);
+        }
+        old.run("topic alter fenced --set fence.lock=billing");
+        new.run(&format!("mirror create old --source {}", old.0));
+        new.catch_up();
+        old.run("topic alter ledger --set record.protection=true");
+        old.run("topic alter lifted --unset deletion.protection");
+        // A copy can still be repaired in this way.
+        new.run("topic delete kept --yes");
+        new.until("topic list", "kept");
+        new.catch_up();
+        if command.starts_with("failover") {
+            source.kill();
+        }
+        new.run(&format!("mirror {command}"));
+        new.fails("topic delete kept --yes", "is protected from deletion");
+        new.fails("topic trim ledger --offset end", "POLICY_VIOLATION");
+        assert!(new.run("topic describe fenced").contains("billing"));
+        assert_eq!(new.records("fenced").len(), 3);
+        new.run("topic delete lifted --yes");
+    }
+}

@@ -1,7 +1,10 @@
 //! Queues, schedules and group offsets on their way to another cluster and back.
 
+use kafka_protocol::messages::ShareGroupHeartbeatRequest;
+
 use super::{Cli, start};
 use crate::support::share::{ACCEPT, REJECT, RELEASE, Worker};
+use crate::support::wire::text;
 
 /// Finishes the queue `jobs`. Returns the value and the delivery count of each job.
 fn work(cli: &Cli) -> String {
@@ -21,6 +24,13 @@ fn queue_keeps_its_configs_and_repeats_no_finished_job_after_a_promotion_or_a_fa
     assert_eq!(worker.ack(&[(1, 1, ACCEPT), (2, 2, RELEASE), (3, 3, REJECT)]), 0);
     new.run(&format!("mirror create old --source {}", old.0));
     new.catch_up();
+    new.run("mirror promote old --yes");
+    new.until("mirror status", "group jobs: both clusters would run its jobs");
+    let leave = ShareGroupHeartbeatRequest::default()
+        .with_group_id(text("jobs").into())
+        .with_member_id(text(&worker.member))
+        .with_member_epoch(-1);
+    assert_eq!(worker.connection.call(1, &leave).error_code, 0);
     new.run("mirror promote old --yes --wait 60");
     assert_eq!(new.run("group config jobs"), old.run("group config jobs"));
     assert_eq!(work(&new), "a1 c2 e1 ");
@@ -58,13 +68,32 @@ fn scheduled_records_outlive_retention_and_are_delivered_once_there_and_back() {
 
     old.run(&format!("mirror create old --source {} --reverse", new.0));
     old.catch_up();
-    let report = old.run("mirror promote old --yes --wait=60");
-    assert!(
-        report.contains("topic later: the source delivers its pending records too"),
-        "{report}"
-    );
+    old.run("mirror promote old --yes");
+    old.until("mirror status", "topic later: both clusters would deliver its pending records");
+    old.fails("mirror promote old --yes --wait=1", "later --set schedule.paused=true");
+    new.run("topic alter later --set schedule.paused=true");
+    old.run("mirror promote old --yes --wait=60");
     assert!(old.feed("produce later --schedule-id far --json", "c").contains(r#""matched":true"#));
     assert_eq!(old.until("consume due --exit", "c"), "a\nb\nc\n");
+}
+
+#[test]
+fn schedule_and_workers_with_nothing_to_do_hold_up_no_promotion() {
+    let ((_east, old), (_west, new)) = (start(&[]), start(&[]));
+    old.run("topic create due");
+    old.run("topic create later -c schedule.target=due");
+    old.feed("produce later", "a");
+    old.until("consume due --exit", "a");
+    old.run("queue create jobs");
+    old.feed("produce jobs", "a");
+    let mut worker = Worker::join(&old.0, "jobs", "jobs");
+    assert_eq!(worker.take(1), [(0, 0, 1)]);
+    assert_eq!(worker.ack(&[(0, 0, ACCEPT)]), 0);
+    new.run(&format!("mirror create old --source {}", old.0));
+    new.catch_up();
+    assert!(!new.run("mirror promote old --yes --wait=60").contains("warning"));
+    new.feed("produce later", "b");
+    assert_eq!(new.until("consume due --exit", "b"), "a\nb\n");
 }
 
 #[test]

@@ -74,7 +74,7 @@ pub(crate) async fn check(host: &Host, link: &Rc<Link>) -> Result<MirrorCheck, F
         );
     }
     let records = check_records(link, &all, &mut notes).await;
-    let (groups, _) = positions::read(link, selection, false, &mut notes).await?;
+    let (groups, _) = positions::read(link, selection, &Default::default(), &mut notes).await?;
     let security::Source { acls, quotas } = security::read(scan, &mut notes).await?;
     check_users(scan, &mut notes).await?;
     Ok(MirrorCheck {

@@ -11,7 +11,7 @@ use synod_node::groups::{CopyOffsets, CopyOutcome, SourceOffset};
 use synod_node::metadata::{JOB_LEVEL, TopicId};
 use synod_wire::mirror::MirrorState;
 
-use super::positions::{CONCURRENCY, Position, Positions, subject};
+use super::positions::{CONCURRENCY, Position, Positions, is_running, subject};
 use super::{Notes, Scan};
 
 /// A group that runs at the source is copied this often even if it is idle, which shows whether it
@@ -77,7 +77,7 @@ impl Groups {
         notes: &mut Notes,
     ) {
         let Pass { number, is_final, groups, positions } = pass;
-        let running = groups.iter().filter(|group| !matches!(&*group.state, "Empty" | "Dead" | ""));
+        let running = groups.iter().filter(|group| is_running(group));
         let running = BTreeSet::from_iter(running.map(|group| &group.id));
         let before = std::mem::take(&mut self.0);
         let copies = stream::iter(items(scan, status, positions)).map(async |(key, item)| {

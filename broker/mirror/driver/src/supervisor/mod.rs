@@ -200,7 +200,8 @@ impl Supervisor {
         }
         let copies_validation = schemas::copies_validation(&self.schemas, host);
         let written = promotion::written(&mut self.locator, image, mirror).await;
-        let (groups, mut read) = positions::read(link, selection, is_final, notes).await?;
+        let promoted = promotion::final_ends(image, mirror);
+        let (groups, mut read) = positions::read(link, selection, &promoted, notes).await?;
         read.extend(schedules::read(link, image, mirror, notes).await);
         let reverse = reverse_mirrors(link, image).await?;
         let source = link.topics().await?;

@@ -34,12 +34,20 @@ pub(super) fn subject(group: &str) -> String {
     }
 }
 
-/// The selected groups and their positions. With `is_stable`, waits for transactions that commit
-/// offsets.
+/// The ends of the partitions whose promotion follows a scan.
+pub(super) type Promoted = BTreeMap<TopicPartition, u64>;
+
+/// Whether a group has members.
+pub(super) fn is_running(group: &ListedGroup) -> bool {
+    !matches!(&*group.state, "Empty" | "Dead" | "")
+}
+
+/// The selected groups and their positions. Before a promotion, it waits for transactions that
+/// commit offsets, and a queue whose jobs would run twice is a problem.
 pub(super) async fn read(
     link: &Link,
     selection: &Selection,
-    is_stable: bool,
+    promoted: &Promoted,
     notes: &mut Notes,
 ) -> Result<(Vec<ListedGroup>, Positions), Fault> {
     let admin = &link.admin().await?;
@@ -56,26 +64,50 @@ pub(super) async fn read(
     selection.groups.warn_of_unused("--groups", groups.iter().map(|group| &*group.id), notes);
     groups.retain(|group| selection.has_group(&group.id) && group.id != SCHEDULE_GROUP);
     let read = stream::iter(&groups).map(async |ListedGroup { id, protocol_type, .. }| {
-        let offsets = match is_stable {
+        let offsets = match promoted.is_empty() {
             _ if protocol_type == "share" => return read_queue(link, id).await,
-            true => admin.group_offsets(id).await,
-            false => admin.group_offsets_now(id).await,
+            true => admin.group_offsets_now(id).await,
+            false => admin.group_offsets(id).await,
         };
         let offsets = offsets.map_err(fault)?.into_iter();
         Ok((offsets.map(|(at, offset)| ((id.clone(), at), Position::Offset(offset))).collect(), 0))
     });
     for (group, read) in groups.iter().zip(read.buffered(CONCURRENCY).collect::<Vec<_>>().await) {
-        match read {
-            Ok((read, 0)) => positions.extend(read),
-            Ok((read, count)) => {
-                positions.extend(read);
-                let reason = "finished records would run again here; empty the queue at the source";
-                notes.warn(subject(&group.id), format!("{count} {reason}"));
+        let subject = subject(&group.id);
+        let (read, uncovered_count) = match read {
+            Ok(read) => read,
+            Err(fault) => {
+                notes.problem(subject, fault.reason);
+                continue;
             }
-            Err(fault) => notes.problem(subject(&group.id), fault.reason),
+        };
+        let has_promoted_jobs = has_unfinished_jobs(&read, promoted);
+        if has_promoted_jobs && is_running(group) {
+            notes.problem(
+                &subject,
+                "both clusters would run its jobs; stop its workers at the source",
+            );
         }
+        if uncovered_count > 0 {
+            let reason = format!(
+                "{uncovered_count} finished records would run again here; empty the queue at the \
+                 source"
+            );
+            match has_promoted_jobs {
+                true => notes.problem(subject, reason),
+                false => notes.warn(subject, reason),
+            }
+        }
+        positions.extend(read);
     }
     Ok((groups, positions))
+}
+
+fn has_unfinished_jobs(positions: &Positions, promoted: &Promoted) -> bool {
+    positions.iter().any(|((_, at), position)| match position {
+        Position::State(state) => promoted.get(at).is_some_and(|end| state.start_offset < *end),
+        Position::Offset(_) => false,
+    })
 }
 
 /// Also returns how many finished records the positions do not cover.
@@ -135,6 +167,16 @@ pub(super) fn of_states(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_jobs_before_the_end_of_a_promoted_partition_are_unfinished() {
+        let state = PartitionState { start_offset: 5, ..Default::default() };
+        let positions = of_states("g", "t", vec![Some(state)]);
+        for (topic, end, expected) in [("t", 6, true), ("t", 5, false), ("other", 6, false)] {
+            let promoted = [(TopicPartition::new(topic, 0), end)].into();
+            assert_eq!(has_unfinished_jobs(&positions, &promoted), expected, "{topic} {end}");
+        }
+    }
 
     #[test]
     fn states_keep_their_partitions_when_an_earlier_one_has_none() {

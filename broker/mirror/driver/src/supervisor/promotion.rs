@@ -1,11 +1,13 @@
 //! Completes promotions, and watches the source afterwards.
 
+use synod_client::cluster::TopicPartition;
 use synod_node::controller::mirrors::{MirrorRequest, SourceEnd};
 use synod_node::metadata::mirror::{Mirror, MirroredTopic, Seal, SourceWatch};
 use synod_node::metadata::{MetadataImage, PartitionImage, TopicId, TopicImage};
 use synod_node::text::shown;
 use synod_wire::mirror::MirrorState;
 
+use super::positions::Promoted;
 use super::{Notes, Scan};
 use crate::reader::locate::{Locator, Wanted};
 
@@ -43,6 +45,19 @@ pub(super) fn is_due(image: &MetadataImage, mirror: &Mirror) -> bool {
             .iter()
             .flat_map(|(topic, _)| &topic.partitions)
             .all(|partition| seal(partition).is_some())
+}
+
+/// Empty unless a promotion is due.
+pub(super) fn final_ends(image: &MetadataImage, mirror: &Mirror) -> Promoted {
+    let mut ends = Promoted::new();
+    if is_due(image, mirror) {
+        for (topic, _) in topics_in(image, mirror, MirrorState::Draining) {
+            ends.extend((0..).zip(&topic.partitions).filter_map(|(index, partition)| {
+                Some((TopicPartition::new(&*topic.name, index), seal(partition)?.copied_end))
+            }));
+        }
+    }
+    ends
 }
 
 /// Reads the source's ends after everything else, and has the controller compare them.

@@ -43,8 +43,17 @@ pub(super) async fn read(
             promotion::seal(partition).is_some_and(|seal| start < seal.copied_end)
         });
         if has_pending && !is_paused {
-            let reason = "the source delivers its pending records too";
-            notes.warn(&subject, format!("{reason}; set schedule.paused=true on the topic there"));
+            let remedy = format!(
+                "run `synod topic alter {} --set schedule.paused=true` at the source",
+                topic.name
+            );
+            if state == MirrorState::Draining {
+                let reason = "both clusters would deliver its pending records";
+                notes.problem(&subject, format!("{reason}; {remedy}"));
+            } else {
+                let reason = "the source delivers its pending records too";
+                notes.warn(&subject, format!("{reason}; {remedy}"));
+            }
         }
         let is_delivering = states.iter().flatten().any(|progress| progress.counts.retrying > 0);
         match (state, target) {

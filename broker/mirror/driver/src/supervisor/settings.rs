@@ -7,21 +7,25 @@ use futures_util::{StreamExt, stream};
 use synod_client::cluster::Topic;
 use synod_mirror::Fault;
 use synod_node::controller::Ask;
+use synod_node::controller::mirrors::MirrorRequest;
 use synod_node::controller::queues::{QueueRequest, is_done};
 use synod_node::controller::request::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, ResourceChange,
 };
 use synod_node::groups::partition_state::is_reserved;
 use synod_node::kafka_config::group_config_table::group_key;
-use synod_node::kafka_config::topic_config_table::{SCHEDULE_PAUSED, topic_key};
+use synod_node::kafka_config::topic_config_table::{FENCE_LOCK, SCHEDULE_PAUSED, topic_key};
 use synod_node::kafka_config::{ConfigView, schema_validation};
-use synod_node::metadata::{DEFINITION_LEVEL, JOB_LEVEL, TopicImage};
+use synod_node::metadata::mirror::Protections;
+use synod_node::metadata::{DEFAULTS_LEVEL, DEFINITION_LEVEL, JOB_LEVEL, TopicImage};
 use synod_node::text::shown;
 use synod_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
 };
 use synod_wire::mirror::MirrorState;
-use synod_wire::protection::{can_lose_records, guarded_settings};
+use synod_wire::protection::{
+    DELETION_PROTECTION, RECORD_PROTECTION, can_lose_records, guarded_settings, is_protection,
+};
 use synod_wire::queues::FINISHED_RETENTION;
 use synod_wire::schedule::TARGET;
 
@@ -29,7 +33,7 @@ use super::positions::{CONCURRENCY, Position, Positions, subject};
 use super::{Notes, Scan, topics};
 use crate::link::fault;
 
-const COPIED: [&str; 19] = [
+const COPIED: [&str; 20] = [
     "cleanup.policy",
     "compression.gzip.level",
     "compression.lz4.level",
@@ -37,6 +41,7 @@ const COPIED: [&str; 19] = [
     "compression.zstd.level",
     "delete.retention.ms",
     "errors.deadletterqueue.group.enable",
+    "fence.lock",
     "max.compaction.lag.ms",
     "max.message.bytes",
     "message.timestamp.after.max.ms",
@@ -65,6 +70,7 @@ pub(super) struct Described {
     pub(super) overrides: BTreeMap<&'static str, String>,
     /// What is set on the source topic, and is not copied.
     pub(super) left_out: Vec<String>,
+    pub(super) protections: Protections,
 }
 
 /// The names of the settings that topics get from the source.
@@ -84,6 +90,11 @@ fn translate(
         else {
             continue;
         };
+        if is_protection(&setting.name, value) && local.image.has_level(DEFAULTS_LEVEL) {
+            described.protections.deletion |= *setting.name == *DELETION_PROTECTION;
+            described.protections.record |= *setting.name == *RECORD_PROTECTION;
+            continue;
+        }
         let is_set = setting.config_source == SET_ON_TOPIC;
         let key = topic_key(&setting.name).filter(|key| copied.contains(&key.name));
         match key.map(|key| (key, key.canonical(value))) {
@@ -149,8 +160,17 @@ pub(super) async fn copy(scan: &Scan<'_>, notes: &mut Notes) -> Result<(), Fault
     let sources: Vec<_> = scan.copied().into_iter().map(|(_, source)| source).collect();
     let copied = copied_names(scan);
     let mut resources = Vec::new();
-    for (topic, Described { mut overrides, .. }) in describe(scan, &sources, notes).await? {
+    let mut protected = Vec::new();
+    for (topic, described) in describe(scan, &sources, notes).await? {
+        let Described { mut overrides, protections, .. } = described;
         let Some(local) = scan.image.topic(&topic.name) else { continue };
+        if local.mirror.as_ref().is_some_and(|mirrored| mirrored.protections != protections) {
+            protected.push((local.id, protections));
+        }
+        // Like the other protections, one that was set here is never lifted.
+        if let Some(lock) = local.configs.get(FENCE_LOCK.name) {
+            overrides.entry(FENCE_LOCK.name).or_insert_with(|| lock.clone());
+        }
         if local.has_record_protection() {
             keep_retention(local, &scan.host.config_view(scan.image), &mut overrides, notes);
         }
@@ -175,6 +195,11 @@ pub(super) async fn copy(scan: &Scan<'_>, notes: &mut Notes) -> Result<(), Fault
         let resources = chunk.iter().map(|(_, resource)| resource.clone()).collect();
         let ask = Ask::AlterConfigs(AlterConfigs { resources, validate_only: false });
         topics::ask(scan, ask, chunk.iter().map(|(name, _)| *name), notes).await;
+    }
+    for chunk in protected.chunks(TOPIC_COUNT) {
+        if let Err(error) = scan.host.change(MirrorRequest::Protect(chunk.to_vec())).await {
+            notes.problem("protections of topics", error.message);
+        }
     }
     Ok(())
 }

@@ -111,7 +111,8 @@ pub(super) async fn copy(scan: &Scan<'_>, notes: &mut Notes) -> Result<(), Fault
             configs: configs.collect(),
             ..NewTopic::with_defaults(id, &*topic.name)
         };
-        added.push(SourceTopic::new(new, source_id(topic)));
+        let protections = described.protections;
+        added.push(SourceTopic { protections, ..SourceTopic::new(new, source_id(topic)) });
     }
     for (topic, id, shared) in reversed {
         let query = SourceQuery::CopiedEpochs { topic: topic.name.to_string() };

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use synod_wire::mirror::{MirrorSettings, MirrorState};
+use synod_wire::protection::{DELETION_PROTECTION, RECORD_PROTECTION};
 
 use super::TopicId;
 
@@ -38,6 +39,28 @@ pub struct MirroredTopic {
     pub source_id: TopicId,
     pub state: MirrorState,
     pub watch: SourceWatch,
+    #[serde(default, skip_serializing_if = "Protections::is_empty")]
+    pub protections: Protections,
+}
+
+/// The protections of a source topic. The copy gets them when it is promoted, because until then it
+/// must follow its source, and is repaired by deleting or rewinding it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Protections {
+    pub deletion: bool,
+    pub record: bool,
+}
+
+impl Protections {
+    fn is_empty(&self) -> bool {
+        *self == Protections::default()
+    }
+
+    /// The names of the settings that are `true`.
+    pub fn settings(self) -> impl Iterator<Item = &'static str> {
+        let deletion = self.deletion.then_some(DELETION_PROTECTION);
+        deletion.into_iter().chain(self.record.then_some(RECORD_PROTECTION))
+    }
 }
 
 /// What is known of a source topic since the promotion.

@@ -89,7 +89,10 @@ impl PromoteArgs {
 
 pub(super) async fn promote(mut args: PromoteArgs) -> Result<(), Failure> {
     let consequence = |topics, _: &MirrorStatus| {
-        format!("This ends the copying of {topics} once the source's producers have stopped.")
+        format!(
+            "This ends the copying of {topics} once the source's producers, queue workers and \
+             schedules have stopped."
+        )
     };
     let admin = args.start(MirrorOperation::Promote, consequence).await?;
     let report = |mirror: &MirrorStatus| {

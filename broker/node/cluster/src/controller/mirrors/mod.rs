@@ -18,7 +18,7 @@ use super::ControllerContext;
 use super::draft::Draft;
 use super::operations::refused;
 use super::request::{AlterSecurity, CreatePartitions, LedPartition, NewTopic, Outcomes};
-use crate::metadata::mirror::{Mirror, MirrorChange, MirroredPartition, SourceWatch};
+use crate::metadata::mirror::{Mirror, MirrorChange, MirroredPartition, Protections, SourceWatch};
 use crate::metadata::{AdminError, MetadataImage, MetadataRecord, TopicId};
 
 type Records = Result<Vec<MetadataRecord>, AdminError>;
@@ -38,6 +38,8 @@ pub enum MirrorRequest {
     /// Promotes all draining topics, if they end where the source does.
     Complete(u64, Vec<(TopicId, Vec<SourceEnd>)>),
     Watch(Vec<TopicId>, SourceWatch),
+    /// The protections that topics have at the source.
+    Protect(Vec<(TopicId, Protections)>),
     /// Replaces a topic that has diverged by a new one with that id.
     Rewind {
         old: TopicId,
@@ -56,13 +58,21 @@ pub struct SourceTopic {
     /// For each of those partitions, [`MirroredPartition::shared_epoch`].
     #[serde(default)]
     pub epochs: Vec<Option<i32>>,
+    #[serde(default)]
+    pub protections: Protections,
 }
 
 impl SourceTopic {
     /// One that does not exist here yet.
     #[must_use]
     pub fn new(topic: NewTopic, source_id: TopicId) -> Self {
-        Self { topic, source_id, shared: None, epochs: Vec::new() }
+        Self {
+            topic,
+            source_id,
+            shared: None,
+            epochs: Vec::new(),
+            protections: Protections::default(),
+        }
     }
 }
 
@@ -101,6 +111,7 @@ pub fn change_mirrors(
             mirror(id).map(|mirror| promotion::complete(image, mirror, ends))
         }
         MirrorRequest::Watch(topics, watch) => Ok(promotion::watch(image, topics, *watch)),
+        MirrorRequest::Protect(topics) => Ok(source::protect(image, topics)),
         MirrorRequest::Rewind { old, new } => rewind::rewind(image, *old, *new, context),
     };
     let mut draft = Draft::new(image);

@@ -13,6 +13,7 @@ use crate::controller::request::LedPartition;
 use crate::metadata::mirror::{
     Mirror, MirrorChange, MirroredPartition, MirroredTopic, SourceWatch,
 };
+use crate::metadata::record::ConfigScope;
 use crate::metadata::{MetadataImage, MetadataRecord, PartitionImage, TopicId, TopicImage};
 use crate::planted::{PlantedBug, is_planted};
 
@@ -39,7 +40,7 @@ pub(super) fn report(
                 && topic.partitions.iter().all(|it| is_closed(it).is_some())
         });
         if has_failed_over {
-            draft.add(vec![MirrorChange::StateSet(vec![led.topic], State::Promoted).into()])?;
+            draft.add(promote(draft.image(), vec![led.topic]))?;
         }
     }
     Ok(draft.finish(false))
@@ -67,11 +68,26 @@ pub(super) fn complete(
     if !behind.is_empty() {
         return vec![MirrorChange::StateSet(behind, State::Draining).into()];
     }
-    let promoted =
-        MirrorChange::StateSet(ends.iter().map(|(id, _)| *id).collect(), State::Promoted);
+    let promoted = promote(image, ends.iter().map(|(id, _)| *id).collect());
     let finished = (mirror.state == State::Draining)
         .then(|| set(Mirror { state: State::Promoted, ..mirror.clone() }));
-    [promoted.into()].into_iter().chain(finished).collect()
+    promoted.into_iter().chain(finished).collect()
+}
+
+/// A topic is never writable without the protections of its source. `record.protection` has made
+/// the retention a setting of the source topic, so that is copied already.
+fn promote(image: &MetadataImage, topics: Vec<TopicId>) -> Vec<MetadataRecord> {
+    let mut records = Vec::new();
+    for topic in topics.iter().filter_map(|id| image.topic_by_id(*id)) {
+        let settings = topic.mirror.iter().flat_map(|mirrored| mirrored.protections.settings());
+        records.extend(settings.map(|name| MetadataRecord::ConfigSet {
+            resource: ConfigScope::Topic(topic.id),
+            name: name.into(),
+            value: "true".into(),
+        }));
+    }
+    records.push(MirrorChange::StateSet(topics, State::Promoted).into());
+    records
 }
 
 /// Another leader epoch could mean that the source was truncated and written again.

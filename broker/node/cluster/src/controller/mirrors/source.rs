@@ -10,7 +10,7 @@ use crate::controller::operations::refused;
 use crate::controller::request::{AlterSecurity, CreateTopics, Outcomes};
 use crate::controller::{ControllerContext, alter_security};
 use crate::metadata::mirror::{
-    Mirror, MirrorChange, MirroredPartition, MirroredTopic, SourceWatch,
+    Mirror, MirrorChange, MirroredPartition, MirroredTopic, Protections, SourceWatch,
 };
 use crate::metadata::{MetadataImage, MetadataRecord, TopicId, is_internal};
 use crate::security::Change;
@@ -32,16 +32,22 @@ pub(super) fn add_topics(
     let request = CreateTopics { topics: new.collect(), validate_only: false };
     let (mut records, created) = create_topics_with_any_names(image, &request, context);
     let mut created = created.into_iter();
-    let outcomes = topics.iter().map(|SourceTopic { topic, source_id, shared, epochs }| {
-        match shared {
-            Some(shared) => records.extend(reverse(image, topic.id, shared, epochs)?),
-            None => drop(created.next().transpose()?),
-        }
-        let (mirror, state, watch) = (mirror.id, mirror.state, SourceWatch::Unchanged);
-        let mirrored = MirroredTopic { mirror, source_id: *source_id, state, watch };
-        records.push(MirrorChange::TopicSet(topic.id, mirrored).into());
-        Ok(())
-    });
+    let outcomes =
+        topics.iter().map(|SourceTopic { topic, source_id, shared, epochs, protections }| {
+            match shared {
+                Some(shared) => records.extend(reverse(image, topic.id, shared, epochs)?),
+                None => drop(created.next().transpose()?),
+            }
+            let mirrored = MirroredTopic {
+                mirror: mirror.id,
+                source_id: *source_id,
+                state: mirror.state,
+                watch: SourceWatch::Unchanged,
+                protections: *protections,
+            };
+            records.push(MirrorChange::TopicSet(topic.id, mirrored).into());
+            Ok(())
+        });
     let outcomes = outcomes.collect();
     (records, outcomes)
 }
@@ -72,6 +78,18 @@ fn reverse(
         MirrorChange::PartitionSet(id, index, Arc::new(next)).into()
     });
     Ok(changes.collect())
+}
+
+pub(super) fn protect(
+    image: &MetadataImage,
+    topics: &[(TopicId, Protections)],
+) -> Vec<MetadataRecord> {
+    let changed = topics.iter().filter_map(|&(id, protections)| {
+        let known = **image.topic_by_id(id)?.mirror.as_ref()?;
+        let change = MirrorChange::TopicSet(id, MirroredTopic { protections, ..known });
+        (known.state != State::Promoted).then(|| change.into())
+    });
+    changed.collect()
 }
 
 pub(super) fn copy_security(

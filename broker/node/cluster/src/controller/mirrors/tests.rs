@@ -121,6 +121,22 @@ fn a_failover_ends_with_the_seal_of_the_current_leader() {
 }
 
 #[test]
+fn topic_gets_the_protections_of_its_source_with_a_promotion_or_a_failover() {
+    for operation in [MirrorOperation::Promote, MirrorOperation::Failover] {
+        let mut cluster = Cluster::mirroring();
+        let protections = Protections { deletion: true, record: true };
+        cluster.change(MirrorRequest::Protect(vec![(cluster.named("a").id, protections)])).unwrap();
+        cluster.operate(operation(Vec::new())).unwrap();
+        assert!(cluster.named("a").configs.is_empty());
+        ["a", "b"].into_iter().for_each(|name| cluster.seal(name, 0));
+        cluster.change(cluster.completion([(EPOCH, 10); 2])).unwrap();
+        assert_eq!(cluster.states(), [None; 2]);
+        assert!(cluster.named("a").configs.keys().eq(["deletion.protection", "record.protection"]));
+        assert!(cluster.named("b").configs.is_empty());
+    }
+}
+
+#[test]
 fn mirror_moves_the_producer_id_range_and_rejects_existing_topics() {
     let mut cluster = Cluster::mirroring().with_topic("own", 1);
     assert!((PRODUCER_ID_RANGE..1 << 53).contains(&cluster.image.producer_id_end()));

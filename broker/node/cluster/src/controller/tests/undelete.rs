@@ -111,7 +111,13 @@ fn low_disk_purges_a_tiered_topic_last_and_only_if_that_frees_space() {
 fn a_deleted_copy_is_kept_as_long_as_its_mirror() {
     let mut cluster = Cluster::at_version(8, &["t"]);
     let (id, state) = (cluster.image.topic_id("t").unwrap(), MirrorState::Mirroring);
-    let copy = MirroredTopic { mirror: 0, source_id: id, state, watch: SourceWatch::Unchanged };
+    let copy = MirroredTopic {
+        mirror: 0,
+        source_id: id,
+        state,
+        watch: SourceWatch::Unchanged,
+        protections: Default::default(),
+    };
     cluster.take(vec![
         MirrorChange::MirrorSet(Arc::default()).into(),
         MirrorChange::TopicSet(id, copy).into(),
