@@ -28,7 +28,7 @@ pub(super) fn fill(cli: &Cli) {
     cli.run("consume trimmed --group billing -o beginning --count 2");
     cli.run(&format!("topic create tiered {TIERED} -c retention.ms=-1"));
     cli.produce("tiered", 0..10);
-    cli.run("queue create jobs --max-deliveries 7");
+    cli.run("queue create jobs --max-deliveries 7 --backoff 0");
     cli.feed("produce jobs", "a\nb\nc\nd\n");
     let leader = json(&cli.run("topic describe jobs --json"))[0]["partitions"][0]["leader"].take();
     let address = (1..).zip(cli.0.split(',')).find(|it| leader == it.0).expect("a leader").1;

@@ -23,7 +23,7 @@ fn settle(api: &Api, operation: &str, job: &Value) -> u16 {
 }
 
 pub(super) fn use_every_operation(api: &Api) {
-    api.ok("PUT /queues/mail");
+    api.ok("PUT /queues/mail?backoff=0");
     let sent = api.ok(r#"POST /queues/mail/send?key=ann&header=a=1&delay=100ms {"to": "ann"}"#);
     let first = receive(api);
     assert_eq!((&first["id"], &first["key"]), (&sent["id"], &json!("ann")));
@@ -80,7 +80,7 @@ fn lock_and_long_poll_survive_a_reassignment_and_a_killed_leader() {
     let [one, two, three] =
         [1, 2, 3].map(|it| Api::new(Http::new(brokers.http(it).expect("ready"))));
     let cli = Cli(brokers.kafka(1).to_string());
-    cli.run("queue create mail --partitions 1");
+    cli.run("queue create mail --partitions 1 --backoff 0");
     cli.feed("produce mail", "held");
     let held = receive(&three);
     let poll = thread::spawn(move || receive(&two));

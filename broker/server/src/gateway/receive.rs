@@ -40,9 +40,11 @@ impl Session {
         let shared = &self.shared;
         self.wait_for_quota(QuotaKey::ConsumerByteRate).await?;
         let id = match options.attempt_id {
-            Some(id) => id.max(1),
-            None => (random()? as u64).max(1),
+            Some(id) => id,
+            None => random()? as u64,
         };
+        let id = (id & !Receiver::NO_BACKOFF).max(1);
+        let id = if self.interface.has_backoff { id } else { id | Receiver::NO_BACKOFF };
         let group: Arc<str> = queue.group.as_str().into();
         self.note_worker(&group);
         let mut keys: Vec<_> = partitions(&topic).collect();

@@ -64,7 +64,7 @@ pub struct Session {
     pub(super) context: Context,
     /// For quotas and the audit log.
     pub(super) header: RequestHeader,
-    interface: Interface,
+    pub(super) interface: Interface,
 }
 
 /// How a session's requests have arrived.
@@ -73,12 +73,16 @@ pub(super) struct Interface {
     /// In the list of a queue's workers.
     protocol: &'static str,
     client_id: &'static str,
+    /// Whether the queue's backoff follows an expired lock.
+    pub(super) has_backoff: bool,
 }
 
 impl Interface {
-    pub(super) const HTTP: Interface = Interface { protocol: "http", client_id: "synod-console" };
-    pub(super) const SQS: Interface = Interface { protocol: "sqs", client_id: "sqs" };
-    pub(super) const MOVE_TASK: Interface = Interface { protocol: "move task", client_id: "sqs" };
+    pub(super) const HTTP: Interface =
+        Interface { protocol: "http", client_id: "synod-console", has_backoff: true };
+    pub(super) const SQS: Interface =
+        Interface { protocol: "sqs", client_id: "sqs", has_backoff: false };
+    pub(super) const MOVE_TASK: Interface = Interface { protocol: "move task", ..Interface::SQS };
 }
 
 impl Session {

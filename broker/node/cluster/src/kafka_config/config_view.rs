@@ -11,6 +11,7 @@ use super::topic_config_table::{TOPIC_KEYS, check_together, topic_key};
 use crate::config::Config;
 use crate::metadata::error::AdminError;
 use crate::metadata::image::ConfigMap;
+use crate::metadata::queue_configs::queue_default;
 use crate::metadata::record::ConfigScope;
 use crate::metadata::{BrokerId, MetadataImage, TopicImage};
 
@@ -119,7 +120,8 @@ impl ConfigView<'_> {
         };
         let own = self.image.group_configs(group).get(key.name);
         let own = own.map(|value| place(value, ConfigSource::Group));
-        let built_in = key.follows.is_empty().then(|| place(key.default, ConfigSource::Default));
+        let default = self.image.queue(group).and(queue_default(key.name)).unwrap_or(key.default);
+        let built_in = key.follows.is_empty().then(|| place(default, ConfigSource::Default));
         Effective::of(key, own.into_iter().chain(self.followed(key, key.follows)).chain(built_in))
     }
 

@@ -142,11 +142,12 @@ static UNBOUNDED: &[ConfigKey] = &[
          by_duration: with an ISO 8601 duration such as PT1H.",
     ),
     key(
-        "share.isolation.level",
+        ISOLATION,
         String,
         "read_uncommitted",
         Rule::OneOf(&["read_committed", "read_uncommitted"]),
-        "With read_committed, records of open and aborted transactions are not delivered.",
+        "With read_committed, records of open and aborted transactions are not delivered. That \
+         is the default of a queue.",
     ),
     key(
         ORDERING,
@@ -188,12 +189,12 @@ static UNBOUNDED: &[ConfigKey] = &[
          config.",
     ),
     key(
-        "share.retry.backoff.ms",
+        BACKOFF,
         Int,
         "0",
         NOT_NEGATIVE,
         "The delay before a released record is delivered again. It doubles with each delivery. \
-         Kafka does not have this config.",
+         The default of a queue is 5000. Kafka does not have this config.",
     ),
     key(
         SQS_ATTRIBUTES,

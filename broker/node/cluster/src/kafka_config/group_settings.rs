@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use super::config_view::{ConfigView, StaticConfigs};
 use super::group_config_table::{
-    BOUNDED, DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, MIN_AGE, SQS_ATTRIBUTES, group_key,
+    BACKOFF, BOUNDED, DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, ISOLATION, MIN_AGE, SQS_ATTRIBUTES,
+    group_key, queue_default,
 };
 use super::offset_reset::OffsetReset;
 use super::topic_config_table::DEAD_LETTERS_ENABLE;
@@ -93,13 +94,17 @@ impl GroupSettings {
     /// The values in force for `group`.
     #[must_use]
     pub fn new(group: &str, view: &ConfigView<'_>) -> Self {
-        Self::with_configs(view.image.group_configs(group), view)
+        Self::of(&Values::of_group(group, view))
     }
 
-    /// The values for a group that has `configs`.
+    /// The values for a group that has `configs`, and is not a queue.
     #[must_use]
     pub fn with_configs(configs: &ConfigMap, view: &ConfigView<'_>) -> Self {
-        let values = Values { configs, view };
+        Self::of(&Values { configs, is_queue: false, view })
+    }
+
+    fn of(values: &Values<'_>) -> Self {
+        let view = values.view;
         Self {
             consumer: MemberSettings {
                 session_timeout_ms: values.bounded("consumer.session.timeout.ms"),
@@ -135,7 +140,7 @@ impl ShareSettings {
     /// The values in force for `group`.
     #[must_use]
     pub fn new(group: &str, view: &ConfigView<'_>) -> Self {
-        Values { configs: view.image.group_configs(group), view }.share()
+        Values::of_group(group, view).share()
     }
 }
 
@@ -148,12 +153,22 @@ impl Default for ShareSettings {
 /// A group's own configs over the broker's settings.
 struct Values<'a> {
     configs: &'a ConfigMap,
+    is_queue: bool,
     view: &'a ConfigView<'a>,
 }
 
-impl Values<'_> {
+impl<'a> Values<'a> {
+    fn of_group(group: &str, view: &'a ConfigView<'a>) -> Self {
+        let is_queue = view.image.queue(group).is_some();
+        Values { configs: view.image.group_configs(group), is_queue, view }
+    }
+
     fn share(&self) -> ShareSettings {
-        let retry_backoff_ms = self.parsed("share.retry.backoff.ms");
+        let max_backoff_ms: u64 = self.parsed("share.retry.backoff.max.ms");
+        let mut retry_backoff_ms: u64 = self.parsed(BACKOFF);
+        if !self.configs.contains_key(BACKOFF) {
+            retry_backoff_ms = retry_backoff_ms.min(max_backoff_ms);
+        }
         let topic = Some(self.text(DEAD_LETTER_TOPIC)).filter(|it| !it.is_empty());
         ShareSettings {
             lock_duration_ms: self.bounded("share.record.lock.duration.ms"),
@@ -169,11 +184,11 @@ impl Values<'_> {
             archives_on_receive: self.configs.contains_key(SQS_ATTRIBUTES),
             offset_reset: OffsetReset::parse(self.text("share.auto.offset.reset"))
                 .unwrap_or(OffsetReset::Latest),
-            read_committed: self.text("share.isolation.level") == "read_committed",
+            read_committed: self.text(ISOLATION) == "read_committed",
             renew_enabled: self.parsed("share.renew.acknowledge.enable"),
             ordered_by_key: self.text("share.ordering") == "key",
             retry_backoff_ms,
-            retry_backoff_max_ms: retry_backoff_ms.max(self.parsed("share.retry.backoff.max.ms")),
+            retry_backoff_max_ms: retry_backoff_ms.max(max_backoff_ms),
             dead_letters: topic.map(|topic| DeadLetters {
                 topic: topic.into(),
                 copy_record: self.parsed(DEAD_LETTER_COPY),
@@ -195,7 +210,8 @@ impl Values<'_> {
 
     fn text(&self, name: &str) -> &str {
         let Some(key) = group_key(name) else { unreachable!("{name} is not in the table") };
-        self.configs.get(name).map_or(key.default, String::as_str)
+        let default = queue_default(name).filter(|_| self.is_queue).unwrap_or(key.default);
+        self.configs.get(name).map_or(default, String::as_str)
     }
 
     fn parsed<T: FromStr + Default>(&self, name: &str) -> T {

@@ -21,3 +21,19 @@ pub const DELIVERY_LIMIT: &str = "share.delivery.count.limit";
 pub const MAX_AGE: &str = "share.record.max.age.ms";
 pub const OFFSET_RESET: &str = "share.auto.offset.reset";
 pub const ORDERING: &str = "share.ordering";
+
+pub const BACKOFF: &str = "share.retry.backoff.ms";
+pub const ISOLATION: &str = "share.isolation.level";
+
+/// The default of a group config in a queue, where that of a plain share group would run aborted
+/// jobs or use up all deliveries in a short outage. It is not stored, so it also applies to the
+/// queues of earlier releases.
+#[must_use]
+pub fn queue_default(name: &str) -> Option<&'static str> {
+    match name {
+        // Five deliveries then span 75 seconds.
+        BACKOFF => Some("5000"),
+        ISOLATION => Some("read_committed"),
+        _ => None,
+    }
+}

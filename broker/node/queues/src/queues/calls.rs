@@ -44,7 +44,7 @@ pub struct Receive {
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Receiver {
-    /// Random, and not 0.
+    /// Random apart from [`Receiver::NO_BACKOFF`], and not 0.
     pub id: u64,
     /// An earlier call with this id may have locked records. If so, they are delivered again.
     pub is_repeated: bool,
@@ -55,6 +55,12 @@ pub struct Receiver {
     /// Set by [`ReceiveRuns`], because the encoding of this type is fixed.
     #[serde(skip)]
     pub takes_runs: bool,
+}
+
+impl Receiver {
+    /// The bit of an id that has the records return as soon as their lock expires, as after SQS's
+    /// visibility timeout. It is a part of the id because the encoding of this type is fixed.
+    pub const NO_BACKOFF: u64 = 1 << 63;
 }
 
 impl Receive {

@@ -7,6 +7,7 @@ use synod_cluster::kafka_config::ShareSettings;
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_wire::jobs::{Outcome, ReceiptError};
 
+use super::Receiver;
 use super::records::{Holder, Lock, Records};
 
 /// The secret of one share partition. A reset replaces it, and so invalidates all receipts.
@@ -64,6 +65,10 @@ impl Records {
         if locked.is_none() && settings.ordered_by_key && !is_release {
             return Err(ReceiptError::Expired);
         }
+        let no_backoff = match self.acquired.get(offset).map(|lock| &lock.holder) {
+            Some(Holder::Receive { id, .. }) => id & Receiver::NO_BACKOFF,
+            _ => 0,
+        };
         let offsets = offset..offset + 1;
         self.acquired.remove(&offsets);
         self.available.remove(&offsets);
@@ -82,7 +87,7 @@ impl Records {
             Outcome::Reject { .. } => self.archive(offsets, attempts, true, settings),
             Outcome::Extend { lock_ms } => {
                 let expiry_ms = now_ms + lock_ms.unwrap_or(settings.lock_duration_ms);
-                let holder = Holder::Receive { id: 0, number: 0 };
+                let holder = Holder::Receive { id: no_backoff, number: 0 };
                 self.lock(
                     offsets,
                     Lock { holder, delivery: (0, 0), expiry_ms, attempts, is_inherited: false },

@@ -15,6 +15,7 @@ use synod_cluster::kafka_config::ShareSettings;
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_wire::jobs::UNLIMITED_DELIVERIES;
 
+use super::Receiver;
 use super::pages::Pages;
 use super::receipts::ReceiptKey;
 use super::state_map::{Changes, StateMap};
@@ -278,8 +279,9 @@ impl Records {
                 self.make_available(offsets, lock.attempts);
                 self.is_dirty = true;
             }
-            Holder::Receive { .. } => {
-                self.release(offsets, lock.attempts, Some(0), settings, now_ms);
+            Holder::Receive { id, .. } => {
+                let delay_ms = (id & Receiver::NO_BACKOFF != 0).then_some(0);
+                self.release(offsets, lock.attempts, delay_ms, settings, now_ms);
             }
         }
     }

@@ -27,13 +27,15 @@ use crate::terminal::output::{Failure, all_well, complain, warn};
 pub(crate) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 pub(crate) const DEAD_LETTER_COPY: &str = "errors.deadletterqueue.copy.record.enable";
 pub(crate) const DEAD_LETTER_ENABLE: &str = "errors.deadletterqueue.group.enable";
+pub(crate) const ISOLATION: &str = "share.isolation.level";
 pub(crate) const ORDERING: &str = "share.ordering";
 pub(crate) const OFFSET_RESET: &str = "share.auto.offset.reset";
 
 /// Arguments of `queue create`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The queue starts at the earliest record, and copies dead letters to dlq.GROUP.
+The queue starts at the earliest record, reads only committed records, retries
+after a backoff of 5s, and copies dead letters to dlq.GROUP.
 Delayed jobs wait in TOPIC.delayed.
 Topics that exist are used as they are, so the command can be repeated.
 A queue whose name ends in .fifo is ordered by key, as in SQS.
@@ -205,6 +207,8 @@ pub(crate) async fn add_defaults(admin: &Admin, queue: &mut NewQueue) -> Result<
     let mut defaults = vec![(OFFSET_RESET, "earliest".into())];
     let is_synod = admin.has_job_commands().await?;
     defaults.extend(is_synod.then(|| ("share.acquire.mode", "record_limit".into())));
+    // Synod's broker knows that the group is a queue, and has this default itself.
+    defaults.extend((!is_synod).then(|| (ISOLATION, "read_committed".into())));
     defaults.extend((is_synod && is_fifo(group)).then(|| (ORDERING, "key".into())));
     if !own.contains_key(DEAD_LETTER_TOPIC) && !changes.contains_key(DEAD_LETTER_TOPIC) {
         defaults.push((DEAD_LETTER_TOPIC, default_dead_letter_topic(group)));
@@ -268,10 +272,10 @@ pub(super) async fn alter(args: AlterArgs) -> Result<(), Failure> {
         .await
         .is_err_and(|it| it.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND))
     {
-        complain(&format!(
-            "warning: queue {group} does not exist, so these configs are for a new group; \
-             `synod queue list` shows the queues"
-        ));
+        return Err(Failure::failed(format!(
+            "queue {group} does not exist; `synod queue list` shows the queues, and \
+             `synod queue create` creates one"
+        )));
     }
     let partitions = admin.share_group_offsets(group).await.unwrap_or_default().into_keys();
     apply(&admin, group, &Vec::from_iter(partitions.map(|it| it.topic.to_string())), &changes)

@@ -8,7 +8,7 @@ use synod_wire::queues::{FINISHED_RETENTION, QueueKind, TopicRole, is_fifo};
 use synod_wire::schedule::TARGET;
 
 use super::configure::{
-    DEAD_LETTER_COPY, DEAD_LETTER_ENABLE, DEAD_LETTER_TOPIC, OFFSET_RESET, ORDERING,
+    DEAD_LETTER_COPY, DEAD_LETTER_ENABLE, DEAD_LETTER_TOPIC, ISOLATION, OFFSET_RESET, ORDERING,
 };
 
 /// `queue create` sets these.
@@ -35,6 +35,7 @@ const OF_SQS_TOPIC: [&str; 6] = [
 pub(crate) fn keeps_config(queue: &str, own: &BTreeMap<String, String>, name: &str) -> bool {
     OF_EVERY_QUEUE.contains(&name)
         || name.starts_with("sqs.")
+        || (name == ISOLATION && own.get(name).is_some_and(|level| level == "read_committed"))
         || (name == ORDERING && is_fifo(queue))
         || (OF_SQS_QUEUE.contains(&name) && own.contains_key("sqs.attributes"))
 }

@@ -54,8 +54,7 @@ fn repeated_receive_gets_the_same_receipts_from_a_new_leader() {
 #[test]
 fn receipt_is_valid_until_the_next_delivery_or_in_an_ordered_queue_until_its_expiry() {
     for (is_ordered, late) in [(false, Ok(())), (true, Err(ReceiptError::Expired))] {
-        let mut world =
-            World::new(|it| (it.ordered_by_key, it.retry_backoff_ms) = (is_ordered, 9000));
+        let mut world = World::new(|it| it.ordered_by_key = is_ordered);
         world.produce("ab");
         let old = world.receive(1, 2);
         world.pass(1000);
@@ -68,6 +67,27 @@ fn receipt_is_valid_until_the_next_delivery_or_in_an_ordered_queue_until_its_exp
         assert_eq!(world.apply(old[1], Accept), late);
         assert_eq!([world.apply(new, Accept), world.apply(new, Accept)], [Ok(()); 2]);
         assert_eq!(world.apply(new, Extend { lock_ms: None }), Err(ReceiptError::Finished));
+    }
+}
+
+#[test]
+fn backoff_follows_an_expired_lock_unless_it_was_a_visibility_timeout() {
+    for (flag, is_extended) in
+        [0, Receiver::NO_BACKOFF].into_iter().flat_map(|it| [(it, false), (it, true)])
+    {
+        let mut world = World::new(|it| it.retry_backoff_ms = 9000);
+        world.produce("-");
+        let receipt = world.receive(1 | flag, 1)[0];
+        if is_extended {
+            world.apply(receipt, Extend { lock_ms: Some(1000) }).unwrap();
+        }
+        world.pass(1000);
+        if flag == 0 {
+            world.pass(8990);
+            assert_eq!(world.receive(2, 1), []);
+            world.pass(20);
+        }
+        assert_eq!(world.receive(3, 1)[0].delivery_count, 2);
     }
 }
 
