@@ -52,6 +52,21 @@ fn malformed_and_absurd_headers_are_rejected_with_the_reason() {
     assert_eq!(headers(&[(DELIVER_AT, "0"), (DELAY, "500w")]).check(NOW), Ok(()));
 }
 
+#[test]
+fn record_needs_a_scheduler_unless_it_is_due_and_has_no_id() {
+    for (name, value, is_needed) in [
+        (DELAY, "1ms", true),
+        (DELAY, "soon", true),
+        (DELIVER_AT, "2100-01-01T00:00:00Z", true),
+        (SCHEDULE_ID, "a", true),
+        (DELAY, "0", false),
+        (DELIVER_AT, "2001-01-01T00:00:00Z", false),
+        ("delay", "1h", false),
+    ] {
+        assert_eq!(headers(&[(name, value)]).needs_scheduler(NOW), is_needed, "{name}={value}");
+    }
+}
+
 /// A leader delivers in steps of any size while its clock goes back and forth. A follower that
 /// knows only some cursors, and a replica that starts from the last one, agree with a plain map.
 #[test]

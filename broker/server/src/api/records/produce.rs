@@ -15,7 +15,7 @@ use synod_log::batch::{Batch, BatchHeader};
 use synod_log::producers::is_scheduler;
 use synod_node::kafka_config::TopicConfig;
 use synod_node::metadata::is_internal;
-use synod_node::partition::validate::{Effort, Refusal, parse, validate};
+use synod_node::partition::validate::{Effort, Refusal, check_jobs, parse, validate};
 use synod_node::partition::{
     Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, PartitionView,
 };
@@ -252,6 +252,11 @@ async fn check(
         return Err((Refusal { message, ..ErrorCode::INVALID_RECORD.into() }, -1));
     }
     if let Some(records) = records {
+        let is_queue = call.context.image().queues_reading(topic).next().is_some();
+        if is_queue && config.schedule_target.is_none() {
+            let checked = check_jobs(records.clone(), topic, clock::now().wall_ms);
+            checked.map_err(|refusal| (refusal, wire_offset(view.start())))?;
+        }
         let checked =
             schema_validation::check(&call.context, (topic, &config, view.metrics()), &records);
         Box::pin(checked).await.map_err(|refusal| (refusal, wire_offset(view.start())))?;

@@ -40,6 +40,18 @@ impl<'a> ScheduleHeaders<'a> {
         *field = Some(value.unwrap_or_default());
     }
 
+    /// Whether the record has none of these headers.
+    pub fn is_empty(&self) -> bool {
+        self.deliver_at.or(self.delay).or(self.id).is_none()
+    }
+
+    /// Whether delivering the record at `now_ms` would ignore its headers.
+    pub fn needs_scheduler(&self, now_ms: i64) -> bool {
+        self.id.is_some()
+            || self.check(now_ms).is_err()
+            || self.due_ms(now_ms).cast_signed() > now_ms
+    }
+
     /// When a record with this timestamp is due, in Unix milliseconds; 0 means immediately. A
     /// malformed header is ignored. The stored cursor depends on this function, so its result
     /// must never change for a header that [`ScheduleHeaders::check`] has accepted.

@@ -12,6 +12,8 @@ use synod_wire::ErrorCode;
 use synod_wire::batch::{
     self as records, BatchBuilder, Compression, NewRecord, ProducerStamp, RecordIter,
 };
+use synod_wire::jobs::delay_topic;
+use synod_wire::schedule::{DELAY, DELIVER_AT, SCHEDULE_ID};
 
 use crate::partition::ScheduleHeaders;
 
@@ -80,7 +82,8 @@ pub struct Received {
 }
 
 impl Received {
-    /// The decompressed records of a valid batch, if it may have to pass schema validation.
+    /// The decompressed records of a valid batch, if it may have to pass schema validation or
+    /// [`check_jobs`].
     pub fn into_records(self) -> Option<RecordIter> {
         self.records
     }
@@ -123,11 +126,12 @@ pub fn validate(
         Err(records::BatchError::TooLarge { .. }) if effort == Effort::Brief => return Ok(None),
         records => records.map_err(malformed)?,
     };
-    let max_timestamp = check_records(records.clone(), config, (topic, partition), now_ms)?;
+    let Checked { max_timestamp, has_schedule } =
+        check_records(records.clone(), config, (topic, partition), now_ms)?;
     if config.schedule_target.is_some() {
         check_schedules(records.clone(), config, now_ms)?;
     }
-    if config.schema_validation.is_some() || config.schedule_target.is_some() {
+    if config.schema_validation.is_some() || config.schedule_target.is_some() || has_schedule {
         *kept = Some(records.clone());
     }
     let log_append_time = config.timestamp_type == TimestampType::LogAppendTime;
@@ -256,21 +260,30 @@ fn allowed_timestamps(config: &TopicConfig, now: i64) -> RangeInclusive<i64> {
     earliest..=now.saturating_add(ms(config.timestamp_after_max))
 }
 
+struct Checked {
+    max_timestamp: i64,
+    /// Whether any record has a scheduling header.
+    has_schedule: bool,
+}
+
 /// Checks each record's encoding and timestamp, and that it has a key if the topic is compacted.
-/// Returns the maximum timestamp.
 fn check_records(
     mut records: RecordIter,
     config: &TopicConfig,
     (topic, partition): (&str, i32),
     now: i64,
-) -> Result<i64, Refusal> {
+) -> Result<Checked, Refusal> {
     let allowed = allowed_timestamps(config, now);
     let mut max_timestamp = i64::MIN;
     let mut keyless = Vec::new();
     let mut untimely = Vec::new();
     let mut places = 0i32..;
-    while let (Some(record), Some(place)) = (records.next_ref(), places.next()) {
-        let record = record.map_err(malformed)?;
+    let mut has_schedule = false;
+    let mut note = |name: &str| has_schedule |= matches!(name, DELAY | DELIVER_AT | SCHEDULE_ID);
+    while let (Some(record), Some(place)) =
+        (records.next_encoded(|name, _| note(name)), places.next())
+    {
+        let (record, _) = record.map_err(malformed)?;
         max_timestamp = max_timestamp.max(record.timestamp);
         if config.compact && record.key.is_none() && keyless.len() < NAMED_RECORDS {
             let place_name = format!("{topic}-{partition}");
@@ -293,14 +306,32 @@ fn check_records(
             return Err(Refusal { records, ..Refusal::of_content(code, message) });
         }
     }
-    Ok(max_timestamp)
+    Ok(Checked { max_timestamp, has_schedule })
 }
 
 /// Checks the scheduling headers of each record.
-fn check_schedules(
+fn check_schedules(records: RecordIter, config: &TopicConfig, now_ms: i64) -> Result<(), Refusal> {
+    check_headers(records, |headers| {
+        let forms = if config.has_all_time_forms { Ok(()) } else { headers.check_old_forms() };
+        headers.check(now_ms).and(forms)
+    })
+}
+
+/// Rejects the records for a queue's topic that its workers would get before they are due.
+pub fn check_jobs(records: RecordIter, topic: &str, now_ms: i64) -> Result<(), Refusal> {
+    check_headers(records, |headers| match headers.needs_scheduler(now_ms) {
+        true => Err(format!(
+            "a queue would run this record of {topic} at once; produce it to {}, or remove its \
+             headers {DELAY}, {DELIVER_AT} and {SCHEDULE_ID}",
+            delay_topic(topic)
+        )),
+        false => Ok(()),
+    })
+}
+
+fn check_headers(
     mut records: RecordIter,
-    config: &TopicConfig,
-    now_ms: i64,
+    check: impl Fn(&ScheduleHeaders<'_>) -> Result<(), String>,
 ) -> Result<(), Refusal> {
     let mut invalid = Vec::new();
     for place in 0.. {
@@ -309,8 +340,7 @@ fn check_schedules(
         if record.is_none() || invalid.len() == NAMED_RECORDS {
             break;
         }
-        let forms = if config.has_all_time_forms { Ok(()) } else { headers.check_old_forms() };
-        invalid.extend(headers.check(now_ms).and(forms).err().map(|message| (place, message)));
+        invalid.extend(check(&headers).err().map(|message| (place, message)));
     }
     let Some((_, first)) = invalid.first().cloned() else { return Ok(()) };
     Err(Refusal { records: invalid, ..Refusal::of_content(ErrorCode::INVALID_RECORD, first) })
