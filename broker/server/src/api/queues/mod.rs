@@ -5,6 +5,7 @@ pub(crate) mod definitions;
 pub(crate) mod deletion;
 pub(crate) mod expiry;
 pub(crate) mod leader;
+pub(crate) mod ordering;
 mod permissions;
 pub(crate) mod progress;
 pub(crate) mod reports;

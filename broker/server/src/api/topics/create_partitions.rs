@@ -13,6 +13,7 @@ use synod_wire::{ErrorCode, RequestHeader, Str};
 use super::mutations;
 use super::mutations::sift;
 use crate::api::error_codes::of_admin_error;
+use crate::api::queues::ordering::check_growth;
 use crate::api::timeout::within;
 use crate::context::Context;
 
@@ -27,6 +28,7 @@ pub(crate) async fn handle(
     let (asked, duplicates) = once_each(request.topics);
     let judge = mutations::judge(context, header.api_version >= QUOTA_FROM);
     let (asked, denied) = sift(asked, |topic| judge(&topic.name));
+    let (asked, unordered) = keeping_order(context, asked).await;
     let added = asked.iter().filter(|_| !request.validate_only).filter_map(|topic| {
         let had = context.image().topic(&topic.name)?.partitions.len();
         usize::try_from(topic.count).ok()?.checked_sub(had)
@@ -49,9 +51,24 @@ pub(crate) async fn handle(
         error_message: Some(Str::from_static("Duplicate topic name.")),
     });
     CreatePartitionsResponse {
-        results: results.chain(duplicates).chain(denied).collect(),
+        results: results.chain(unordered).chain(duplicates).chain(denied).collect(),
         ..CreatePartitionsResponse::default()
     }
+}
+
+/// The topics whose queues stay ordered with more partitions, and the results of the others.
+async fn keeping_order(
+    context: &Context,
+    topics: Vec<CreatePartitionsTopic>,
+) -> (Vec<CreatePartitionsTopic>, Vec<CreatePartitionsTopicResult>) {
+    let (mut passed, mut rejected) = (Vec::new(), Vec::new());
+    for topic in topics {
+        match check_growth(context.broker(), &topic.name, topic.count).await {
+            Ok(()) => passed.push(topic),
+            failure => rejected.push(result(topic.name, failure)),
+        }
+    }
+    (passed, rejected)
 }
 
 /// The topics that are named once, and the names that are not.
