@@ -15,6 +15,7 @@ use synod_wire::jobs::{
     ReceiveOptions, Sent,
 };
 use synod_wire::queues::is_fifo;
+use synod_wire::schedule::{DELAY, DELIVER_AT, SCHEDULE_ID};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::ids::{JOB_ID, random, uuid};
@@ -33,7 +34,8 @@ const BATCH_COUNT: u64 = 100;
 const LOCK_MS: u64 = 30_000;
 
 /// Headers that belong to a message's earlier life. As in SQS, it gets a new id and a new age.
-const DROPPED_HEADERS: [&str; 3] = [JOB_ID, "synod-sqs-sent", synod_wire::jobs::DEDUPLICATION_ID];
+const DROPPED_HEADERS: [&str; 6] =
+    [JOB_ID, "synod-sqs-sent", synod_wire::jobs::DEDUPLICATION_ID, DELAY, DELIVER_AT, SCHEDULE_ID];
 
 impl Session {
     /// Starts a task, and returns its id.
@@ -48,7 +50,7 @@ impl Session {
             let image = self.context.image();
             let is_used = image
                 .queues_using(&topic.name)
-                .any(|user| user.dead_letter_topic().is_some_and(|name| **name == *topic.name));
+                .any(|user| user.dead_letter_topics().any(|name| **name == *topic.name));
             if !is_used && self.has_current_version() {
                 return Err(JobError::Invalid(
                     "The source must be the dead-letter queue of a queue.".into(),
@@ -259,7 +261,7 @@ impl Runner {
         let queue =
             image.queue(&origin.group).filter(|queue| queue.topics.contains(&origin.topic))?;
         let source = image.queue(&self.source.group)?;
-        source.topics.contains(queue.dead_letter_topic()?).then_some(origin)
+        queue.dead_letter_topics().any(|name| source.topics.contains(name)).then_some(origin)
     }
 
     fn copy(&self, job: &Job, destination: &Queue) -> NewJob {

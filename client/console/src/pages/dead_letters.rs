@@ -8,8 +8,8 @@ use synod_client::cli::{CommandLine, PendingLetters};
 use synod_client::consumer::ConsumerRecord;
 
 use super::newest::{self, excerpt, header, record_link, text_header};
-use super::queues::{self, DEAD_LETTER_TOPIC, Tab};
-use super::view::{View, count, equivalent, signed};
+use super::queues::{self, Tab};
+use super::view::{View, count, equivalent, signed, with_options};
 use crate::action::Action;
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
@@ -17,9 +17,9 @@ use crate::ui::{self, Cell, Table, Tone, format};
 
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let id = request.params().required("id")?;
-    let configs = request.admin().await?.group_configs(id).await?;
-    let topic = configs.into_iter().find(|it| it.name == DEAD_LETTER_TOPIC).and_then(|it| it.value);
-    let Some(topic) = topic.filter(|topic| !topic.is_empty()) else {
+    let admin = request.admin().await?;
+    let topics = PendingLetters::topics(&admin, id).await?;
+    let Some(topic) = topics.last() else {
         let alter = CommandLine::new("queue alter").arg(id).option("dead-letter-topic", "TOPIC");
         let advice = html! {
             p { "Records that fail for the last time are counted and skipped. To keep them:" }
@@ -29,21 +29,24 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
             queues::page(id, Tab::DeadLetters, ui::empty("No dead-letter topic", advice)).into()
         );
     };
-    // A user who may not see the progress of redrives sees all dead letters.
-    let pending =
-        PendingLetters::load(&request.admin().await?, id, &topic).await.unwrap_or_default();
     let mut rows = Vec::new();
-    let is_all = newest::read(&request, &topic, &mut |letter| {
-        let is_pending = pending.get(&letter.partition).is_none_or(|it| it.contains(letter.offset));
-        if is_pending && text_header(letter, "__dlq.errors.group") == Some(id) {
-            rows.push((Reverse((letter.timestamp, letter.offset)), row(&request, id, letter)));
-        }
-    })
-    .await?;
+    let mut is_all = true;
+    for topic in &topics {
+        // A user who may not see the progress of redrives sees all dead letters.
+        let pending = PendingLetters::load(&admin, id, topic).await.unwrap_or_default();
+        is_all &= newest::read(&request, topic, &mut |letter| {
+            let is_pending =
+                pending.get(&letter.partition).is_none_or(|it| it.contains(letter.offset));
+            if is_pending && text_header(letter, "__dlq.errors.group") == Some(id) {
+                rows.push((Reverse((letter.timestamp, letter.offset)), row(&request, id, letter)));
+            }
+        })
+        .await?;
+    }
     rows.sort_by_key(|row| row.0);
     let redrive = link("queue-redrive", &[("id", id)]);
     let tools = html! {
-        a .button href=(link("topic", &[("name", &topic)])) { "Search " (ui::text(&topic)) }
+        a .button href=(link("topic", &[("name", topic)])) { "Search " (ui::text(topic)) }
         @if !rows.is_empty() || !is_all { (ui::button(&request, redrive, "Redrive", Tone::Good)) }
     };
     let advice =
@@ -54,7 +57,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let body = html! {
         @if !is_all { (ui::notice(Tone::Neutral, html! { "Only the newest dead letters are listed." })) }
         (table.rows(rows.into_iter().map(|row| row.1).collect()))
-        (equivalent(&request, &CommandLine::new("consume").arg(&topic).flag("exit").flag("json")))
+        (equivalent(&request, &CommandLine::new("consume").arg(topic).flag("exit").flag("json")))
     };
     Ok(queues::page(id, Tab::DeadLetters, body).tools(tools).into())
 }
@@ -71,7 +74,7 @@ fn row(request: &Request, id: &str, letter: &ConsumerRecord) -> Vec<Cell> {
     };
     let own = record_link(&letter.topic, letter.partition, letter.offset);
     let position = format!("{}:{}", letter.partition, letter.offset);
-    let to = |action| link(action, &[("id", id), ("letter", &position)]);
+    let to = |action| link(action, &[("id", id), ("letter", &position), ("from", &letter.topic)]);
     let actions = html! {
         div .actions {
             (ui::button(request, to("dead-letter-retry"), "Retry", Tone::Neutral))
@@ -92,10 +95,8 @@ fn row(request: &Request, id: &str, letter: &ConsumerRecord) -> Vec<Cell> {
 pub(crate) async fn redrive(request: Request) -> Result<Response, Problem> {
     let id = request.params().required("id")?;
     let line = CommandLine::new("queue redrive").arg(id);
-    let mut action = Action::new("Redrive dead letters", line.clone()).destructive(
-        "The records are appended to their topics again, where every group sees them, and are \
-         deleted from the dead-letter topic.",
-    );
+    let mut action = Action::new("Redrive dead letters", line.clone())
+        .destructive("The jobs return to this queue, and are deleted from the dead-letter topic.");
     if !Action::is_confirmed(&request) {
         let counted = View::<RedriveCounts>::dry_run(&request, &line).await?.report;
         action = action.preview(ui::stats(&[
@@ -106,17 +107,21 @@ pub(crate) async fn redrive(request: Request) -> Result<Response, Problem> {
     action.run(&request, link("dead-letters", &[("id", id)])).await
 }
 
+fn single_letter(command: &str, request: &Request) -> Result<CommandLine, Problem> {
+    let form = request.params();
+    let line = CommandLine::new(command).arg(form.required("id")?).arg(form.required("letter")?);
+    Ok(with_options(line, form, &["from"]))
+}
+
 pub(crate) async fn retry(request: Request) -> Result<Response, Problem> {
-    let (id, letter) = (request.params().required("id")?, request.params().required("letter")?);
-    let action =
-        Action::new("Retry dead letter", CommandLine::new("queue retry").arg(id).arg(letter));
+    let id = request.params().required("id")?;
+    let action = Action::new("Retry dead letter", single_letter("queue retry", &request)?);
     action.run(&request, link("dead-letters", &[("id", id)])).await
 }
 
 pub(crate) async fn discard(request: Request) -> Result<Response, Problem> {
-    let (id, letter) = (request.params().required("id")?, request.params().required("letter")?);
-    let action =
-        Action::new("Discard dead letter", CommandLine::new("queue discard").arg(id).arg(letter))
-            .destructive("The job is not retried, and a redrive leaves it out.");
+    let id = request.params().required("id")?;
+    let action = Action::new("Discard dead letter", single_letter("queue discard", &request)?)
+        .destructive("The job is not retried, and a redrive leaves it out.");
     action.run(&request, link("dead-letters", &[("id", id)])).await
 }

@@ -21,6 +21,9 @@ pub struct QueueImage {
     pub topics: BTreeSet<String>,
     /// The topics that were created for its jobs and dead letters. It only uses the others.
     pub owned: BTreeSet<TopicId>,
+    /// Its earlier dead-letter topics, which may still hold dead letters. Release 0.4 ignores them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub former_dead_letter_topics: BTreeSet<String>,
     /// Group configs, in the canonical form of their types.
     pub settings: ConfigMap,
     /// The attributes that only the SQS API uses.
@@ -59,6 +62,11 @@ impl QueueImage {
         self.settings.get(DEAD_LETTER_TOPIC).filter(|it| !it.is_empty())
     }
 
+    /// All topics that may hold its dead letters. The current one is the last.
+    pub fn dead_letter_topics(&self) -> impl Iterator<Item = &String> {
+        self.former_dead_letter_topics.iter().chain(self.dead_letter_topic())
+    }
+
     #[must_use]
     pub fn owns(&self, topic: &TopicImage) -> bool {
         self.owned.contains(&topic.id)
@@ -68,6 +76,7 @@ impl QueueImage {
     pub(super) fn size(&self) -> u64 {
         let pairs = [&self.settings, &self.attributes, &self.tags].into_iter().flatten();
         let texts = pairs.flat_map(|(name, value)| [name, value]).chain(&self.topics);
+        let texts = texts.chain(&self.former_dead_letter_topics);
         let size: usize = texts.map(|text| 32 + text.len()).sum();
         (size + self.name.len() + 512 * (1 + self.moves.len())) as u64
     }

@@ -57,8 +57,8 @@ pub(crate) async fn delete(
     for topic in topics.iter().filter(|it| queue.topics.contains(&*it.name)) {
         check_mutation(context, ApiKey::DELETE_TOPICS, &topic.name)?;
     }
-    if let Some(letters) =
-        queue.dead_letter_topic().filter(|name| topics.iter().any(|it| *it.name == **name))
+    for letters in
+        queue.dead_letter_topics().filter(|name| topics.iter().any(|it| *it.name == **name))
     {
         check_mutation(context, ApiKey::DELETE_TOPICS, letters)?;
     }

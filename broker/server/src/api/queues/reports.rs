@@ -39,7 +39,9 @@ fn description(context: &Context, image: &MetadataImage, queue: &QueueImage) -> 
             image.delay_topic(name).map(|it| topic(&it.name, TopicRole::Delayed, owns(name))),
         );
     }
-    topics.extend(queue.dead_letter_topic().map(|it| topic(it, TopicRole::DeadLetters, owns(it))));
+    let former = queue.former_dead_letter_topics.iter().filter(|it| image.topic(it).is_some());
+    let letters = former.chain(queue.dead_letter_topic());
+    topics.extend(letters.map(|it| topic(it, TopicRole::DeadLetters, owns(it))));
     topics.retain(|it| context.may_describe(&it.name));
     let shows_tags = context.may_also(DescribeConfigs, Group, &queue.name);
     let tags = if shows_tags { queue.tags.clone() } else { Default::default() };

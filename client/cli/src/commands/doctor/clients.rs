@@ -10,7 +10,6 @@ use tokio::time::sleep;
 
 use super::finding::{Finding, Status, judge};
 use crate::CommandLine;
-use crate::commands::queue::configure::DEAD_LETTER_TOPIC;
 use crate::commands::queue::pending::PendingLetters;
 use crate::reports::Queue;
 use crate::terminal::amounts::{counted, duration};
@@ -56,11 +55,17 @@ async fn queues(admin: &Admin) -> Vec<Finding> {
 }
 
 async fn has_dead_letters(admin: &Admin, queue: &str) -> Option<bool> {
-    let mut configs = admin.group_configs(queue).await.ok()?.into_iter();
-    let topic =
-        configs.find(|it| it.name == DEAD_LETTER_TOPIC)?.value.filter(|it| !it.is_empty())?;
-    let pending = PendingLetters::load(admin, queue, &topic).await.ok()?;
-    let keys = Vec::from_iter(pending.keys().map(|it| TopicPartition::new(&*topic, *it)));
+    for topic in PendingLetters::topics(admin, queue).await.ok()? {
+        if has_dead_letters_in(admin, queue, &topic).await == Some(true) {
+            return Some(true);
+        }
+    }
+    Some(false)
+}
+
+async fn has_dead_letters_in(admin: &Admin, queue: &str, topic: &str) -> Option<bool> {
+    let pending = PendingLetters::load(admin, queue, topic).await.ok()?;
+    let keys = Vec::from_iter(pending.keys().map(|it| TopicPartition::new(topic, *it)));
     let starts =
         admin.cluster().list_offsets(keys, OffsetSpec::Beginning, Isolation::ReadCommitted).await;
     Some(

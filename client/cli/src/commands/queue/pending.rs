@@ -13,6 +13,9 @@ use synod_client_core::admin::Admin;
 use synod_client_core::cluster::{Isolation, OffsetSpec, TopicPartition};
 use synod_client_core::consumer::CommittedOffset;
 use synod_wire::jobs::{Command, Queue};
+use synod_wire::queues::TopicRole;
+
+use super::configure::{DEAD_LETTER_TOPIC, definition, own_configs};
 
 /// Kafka's default limit for the metadata of an offset.
 const METADATA_SIZE: usize = 4096;
@@ -38,6 +41,22 @@ fn contains(ranges: &[Range<i64>], offset: i64) -> bool {
 }
 
 impl PendingLetters {
+    /// The topics that may hold a queue's dead letters: its former ones, and then its current one.
+    pub fn topics<'a>(
+        admin: &'a Admin,
+        group: &'a str,
+    ) -> LocalBoxFuture<'a, Result<Vec<String>, Error>> {
+        Box::pin(async move {
+            let current = own_configs(admin, group).await?.remove(DEAD_LETTER_TOPIC);
+            let current = current.filter(|name| !name.is_empty());
+            let all = definition(admin, group).await?.into_iter().flat_map(|queue| queue.topics);
+            let letters = all.filter(|it| it.role == TopicRole::DeadLetters).map(|it| it.name);
+            let mut topics = Vec::from_iter(letters.filter(|name| current.as_ref() != Some(name)));
+            topics.extend(current);
+            Ok(topics)
+        })
+    }
+
     /// Reads them for each partition of a dead-letter topic.
     pub fn load<'a>(
         admin: &'a Admin,

@@ -192,15 +192,29 @@ fn complete(queue: &mut QueueImage) -> Result<(), AdminError> {
 /// The record that makes this the queue of its name, unless it is that already.
 pub(in crate::controller) fn records_for(
     image: &MetadataImage,
-    queue: QueueImage,
+    mut queue: QueueImage,
 ) -> Vec<MetadataRecord> {
     let name = queue.name.clone();
+    queue.former_dead_letter_topics = former_dead_letter_topics(image, &queue);
     if image.queue(&name).is_some_and(|it| **it == queue) {
         return Vec::new();
     }
     // `topic undelete --replace` still restores a queue that was deleted with its topics.
     let deleted = image.deleted_queue(&name).filter(|it| !it.topics.is_empty()).cloned();
     vec![MetadataRecord::QueueChanged { name, queue: Some(queue.into()), deleted }]
+}
+
+/// A topic that no longer gets a queue's dead letters stays a part of the queue while it exists or
+/// can be restored, so that the dead letters in it are still listed, kept and redriven.
+fn former_dead_letter_topics(image: &MetadataImage, next: &QueueImage) -> BTreeSet<String> {
+    let known = image.queue(&next.name).into_iter().flat_map(|it| it.dead_letter_topics());
+    let exists = |name: &str| {
+        image.topic(name).is_some() || image.deleted_topics_named(name).next().is_some()
+    };
+    let is_former = |name: &&String| {
+        next.dead_letter_topic() != Some(name) && !next.topics.contains(*name) && exists(name)
+    };
+    known.chain(&next.former_dead_letter_topics).filter(is_former).cloned().collect()
 }
 
 struct Topics<'a> {
@@ -326,6 +340,9 @@ pub(super) fn copy(
     queue.set_group_configs(changed_configs(&source.name, ConfigMap::new(), &changes, view)?);
     queue.topics = source.job_topics().take(MAX_TOPIC_COUNT).cloned().collect();
     queue.topics.iter().try_for_each(|name| validate_topic_name(name))?;
+    let letters = source.topics.iter().filter(|it| it.role == TopicRole::DeadLetters);
+    let letters = letters.filter_map(|it| image.topic(&it.name)).filter(|it| it.mirror.is_some());
+    queue.former_dead_letter_topics = letters.map(|it| it.name.to_string()).collect();
     // A local topic that only has the same name is not the queue's.
     let owned = source.topics.iter().filter(|it| it.owned && it.role != TopicRole::Delayed);
     let owned = owned.filter_map(|it| image.topic(&it.name));

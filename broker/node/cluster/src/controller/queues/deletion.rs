@@ -46,7 +46,7 @@ pub fn deletable_topics<'a>(
     let jobs = queue.topics.iter().filter(|_| scope != DeletionScope::NoTopics).filter_map(own);
     let jobs = jobs.filter(|topic| !image.queues_reading(&topic.name).any(is_other));
     let letters =
-        queue.dead_letter_topic().filter(|_| scope == DeletionScope::AllTopics).and_then(own);
+        queue.dead_letter_topics().filter(|_| scope == DeletionScope::AllTopics).filter_map(own);
     let letters = letters.filter(|topic| !image.queues_using(&topic.name).any(is_other));
     let with_delays = jobs.chain(letters).flat_map(|topic| {
         let delays = image.delay_topic(&topic.name);

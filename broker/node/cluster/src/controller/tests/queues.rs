@@ -7,8 +7,10 @@ use crate::controller::queues::{
     QueueDeletion, QueueRequest, deletable_topics, handle, older_requests,
 };
 use crate::controller::undelete::Purger;
-use crate::metadata::JOB_LEVEL;
+use crate::kafka_config::ShareSettings;
 use crate::metadata::queue::Progress;
+use crate::metadata::queue_configs::{BACKOFF, DEAD_LETTER_TOPIC, ISOLATION};
+use crate::metadata::{DEFINITION_LEVEL, JOB_LEVEL};
 use crate::state_log::StateMachine;
 
 const DAY_MS: i64 = 86_400_000;
@@ -126,4 +128,58 @@ fn older_cluster_gets_the_same_topics_and_configs_without_a_record() {
     );
     assert_eq!(old.image.queues().count(), 0);
     assert_eq!(old.image.released_queues().count(), 1);
+}
+
+impl Cluster {
+    fn alter_queue(&mut self, name: &str, config: &str, value: Option<&str>) {
+        let settings = [(config.into(), value.map(Into::into))].into();
+        let change = QueueChange { name: name.into(), settings, ..QueueChange::default() };
+        let creatable = value.map(Into::into).into_iter().collect();
+        let request =
+            QueueRequest::Change { change: change.into(), creatable, seed: self.new_id() };
+        self.take(handle(&self.image, &request, &self.context).unwrap());
+    }
+
+    fn backoff_and_isolation(&self, group: &str) -> (u64, bool) {
+        let settings = ShareSettings::new(group, &self.context.configs(&self.image));
+        (settings.retry_backoff_ms, settings.read_committed)
+    }
+}
+
+#[test]
+fn queue_has_a_backoff_and_reads_committed_records_unless_it_sets_other_values() {
+    // Release 0.4 has stored the same record.
+    let mut cluster = cluster(DEFINITION_LEVEL);
+    cluster.create_queue("jobs");
+    assert!(
+        [BACKOFF, ISOLATION]
+            .iter()
+            .all(|it| !cluster.image.group_configs("jobs").contains_key(*it))
+    );
+    assert_eq!(cluster.backoff_and_isolation("jobs"), (5000, true));
+    assert_eq!(cluster.backoff_and_isolation("plain"), (0, false));
+    cluster.alter_queue("jobs", "share.retry.backoff.max.ms", Some("300"));
+    assert_eq!(cluster.backoff_and_isolation("jobs"), (300, true));
+    cluster.alter_queue("jobs", BACKOFF, Some("0"));
+    cluster.alter_queue("jobs", ISOLATION, Some("read_uncommitted"));
+    assert_eq!(cluster.backoff_and_isolation("jobs"), (0, false));
+}
+
+#[test]
+fn former_dead_letter_topics_stay_a_part_of_their_queue() {
+    let mut cluster = cluster(LEVEL);
+    cluster.create_queue("jobs");
+    for (next, all) in [
+        (Some("dlq.jobs"), "dlq.jobs"),
+        (Some("b"), "dlq.jobs b"),
+        (None, "b dlq.jobs"),
+        (Some("b"), "dlq.jobs b"),
+    ] {
+        cluster.alter_queue("jobs", DEAD_LETTER_TOPIC, next);
+        let topics = cluster.image.queue("jobs").unwrap().dead_letter_topics();
+        assert_eq!(Vec::from_iter(topics.cloned()).join(" "), all);
+        assert_eq!(cluster.image.queues_using("dlq.jobs").count(), 1);
+    }
+    cluster.delete_queue("jobs", DeletionScope::AllTopics);
+    assert_eq!(cluster.image.topics().count(), 0);
 }

@@ -69,7 +69,7 @@ impl MetadataImage {
         self.group_configs(name).is_empty()
             && self.deleted_queue(name).is_none()
             && self.topic(name).is_some()
-            && self.queues_using(name).any(|it| it.dead_letter_topic().is_some_and(|it| it == name))
+            && self.queues_using(name).any(|it| it.dead_letter_topics().any(|it| it == name))
     }
 
     /// The groups without a record that `queue create` or CreateQueue of an earlier release has set

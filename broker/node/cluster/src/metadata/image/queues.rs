@@ -23,7 +23,7 @@ pub(super) struct Queues {
 }
 
 fn uses(queue: &QueueImage) -> impl Iterator<Item = (String, String)> {
-    let topics = queue.topics.iter().chain(queue.dead_letter_topic());
+    let topics = queue.topics.iter().chain(queue.dead_letter_topics());
     topics.map(|topic| (topic.clone(), queue.name.clone()))
 }
 
