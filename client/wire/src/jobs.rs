@@ -29,6 +29,9 @@ pub const ACKNOWLEDGE_UNUSED: i8 = 100;
 /// The header by which a repeated job is recognized.
 pub const DEDUPLICATION_ID: &str = "synod-deduplication-id";
 
+/// The header of a job that is for only one of its topic's queues. See [`Queue::address`].
+pub const ADDRESS: &str = "synod-queue";
+
 /// The prefix of the headers that the broker adds to a dead letter.
 pub const DEAD_LETTER_PREFIX: &str = "__dlq.errors.";
 
@@ -48,6 +51,19 @@ impl Queue {
     /// The queue whose group and topic have the same name.
     pub fn named(name: &str) -> Queue {
         Queue { group: name.into(), topic: name.into() }
+    }
+
+    /// The value of the header [`ADDRESS`]. It names the topic, so that it has no effect on a copy
+    /// of the record in another topic, such as a dead letter.
+    pub fn address(&self) -> String {
+        format!("{}/{}", self.topic, self.group)
+    }
+
+    /// Whether a record of this topic with this address is for another queue.
+    pub fn skips(&self, address: &[u8]) -> bool {
+        let group =
+            address.strip_prefix(self.topic.as_bytes()).and_then(|it| it.strip_prefix(b"/"));
+        group.is_some_and(|group| group != self.group.as_bytes())
     }
 }
 

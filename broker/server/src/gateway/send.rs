@@ -9,7 +9,9 @@ use synod_node::metadata::TopicImage;
 use synod_node::partition::ScheduleHeaders;
 use synod_node::security::QuotaKey;
 use synod_wire::batch::{Batch, BatchBuilder, Compression, HEADER_SIZE, ProducerStamp};
-use synod_wire::jobs::{DEDUPLICATION_ID, Each, JobError, NewJob, Queue, Sent, delay_topic};
+use synod_wire::jobs::{
+    ADDRESS, DEDUPLICATION_ID, Each, JobError, NewJob, Queue, Sent, delay_topic,
+};
 use synod_wire::schedule::{DELAY, TARGET};
 use synod_wire::{ErrorCode, Str, partition_for_key};
 use tokio::sync::oneshot;
@@ -33,7 +35,8 @@ impl Session {
         let topic = self.open(queue, SEND).await?;
         let broker = &self.shared.broker;
         self.wait_for_quota(QuotaKey::ProducerByteRate).await?;
-        let delays = if jobs.iter().any(|job| job.delay_ms > 0) {
+        let queue = &Queue { group: queue.group.clone(), topic: topic.name.to_string() };
+        let delays = if jobs.iter().any(is_scheduled) {
             Box::pin(self.delay_topic(&topic.name)).await?
         } else {
             topic.clone()
@@ -48,7 +51,7 @@ impl Session {
             let id = match self
                 .check_schemas(&topic, &config, &job)
                 .await
-                .and_then(|()| prepare(&mut job, &config))
+                .and_then(|()| prepare(&mut job, queue, &config))
             {
                 Ok(id) => id,
                 Err(error) => {
@@ -57,7 +60,7 @@ impl Session {
                 }
             };
             self.context.charge(QuotaKey::ProducerByteRate, record_of(&job, 0).max_size());
-            let key = self.partition(if job.delay_ms > 0 { &delays } else { &topic }, &job);
+            let key = self.partition(if is_scheduled(&job) { &delays } else { &topic }, &job);
             let (done, offset) = oneshot::channel();
             accepted.push((key, job, done));
             pending.push(Ok((id, key, offset)));
@@ -134,24 +137,42 @@ impl Session {
     }
 }
 
-/// Adds the headers, and makes the checks that a batch of many clients' jobs is spared. Returns the
-/// job's id if that does not follow from its position.
-fn prepare(job: &mut NewJob, config: &TopicConfig) -> Result<Option<String>, JobError> {
-    let mut add_header =
-        |name, value: String| job.headers.push((Str::from_static(name), Some(value.into())));
-    if let Some(id) = job.deduplication_id.clone() {
-        add_header(DEDUPLICATION_ID, id);
-    }
-    let mut id = None;
-    if job.delay_ms > 0 {
-        let own = uuid(random()?);
-        add_header(JOB_ID, own.clone());
-        add_header(DELAY, format!("{}ms", job.delay_ms));
-        id = Some(own);
-    }
+fn schedule_headers(job: &NewJob) -> ScheduleHeaders<'_> {
     let mut schedule = ScheduleHeaders::default();
     job.headers.iter().for_each(|(name, value)| schedule.add(name, value.as_deref()));
-    schedule.check(unix_time_ms()).map_err(JobError::Invalid)?;
+    schedule
+}
+
+/// Whether the job goes to the topic for delayed jobs.
+fn is_scheduled(job: &NewJob) -> bool {
+    job.delay_ms > 0 || !schedule_headers(job).is_empty()
+}
+
+/// Adds the headers, and makes the checks that a batch of many clients' jobs is spared. Returns the
+/// job's id if that does not follow from its position.
+fn prepare(
+    job: &mut NewJob,
+    queue: &Queue,
+    config: &TopicConfig,
+) -> Result<Option<String>, JobError> {
+    let id = is_scheduled(job).then(random).transpose()?.map(uuid);
+    job.headers.retain(|(name, _)| *name != ADDRESS);
+    let mut add_header =
+        |name, value: String| job.headers.push((Str::from_static(name), Some(value.into())));
+    add_header(ADDRESS, queue.address());
+    match job.deduplication_id.clone() {
+        Some(id) if queue.group == queue.topic => add_header(DEDUPLICATION_ID, id),
+        // Another queue of the topic may get a job with the same id.
+        Some(id) => add_header(DEDUPLICATION_ID, format!("{} {id}", queue.address())),
+        None => {}
+    }
+    if let Some(id) = &id {
+        add_header(JOB_ID, id.clone());
+    }
+    if job.delay_ms > 0 {
+        add_header(DELAY, format!("{}ms", job.delay_ms));
+    }
+    schedule_headers(job).check(unix_time_ms()).map_err(JobError::Invalid)?;
     let size = HEADER_SIZE + record_of(job, 0).max_size();
     let limit = config.max_batch_size;
     if size > limit as usize {

@@ -9,6 +9,7 @@ use synod_cluster::limits::DECOMPRESSED_SIZE;
 use synod_log::batch::{CODEC_MASK, checksum};
 use synod_log::{AbortedTransaction, LogView};
 use synod_wire::batch::{Batch, BatchError, HEADER_SIZE, LENGTH_PREFIX_SIZE};
+use synod_wire::jobs::{ADDRESS, Queue};
 
 /// A batch of up to this size is always sent whole.
 const SMALL_SIZE: usize = 1024;
@@ -17,6 +18,8 @@ const SMALL_SIZE: usize = 1024;
 pub(super) struct LogBatch {
     batch: Batch,
     index: Index,
+    /// The runs of records that are for one queue, ascending. Empty until the batch is parsed.
+    addressed: Vec<Addressed>,
     /// For a batch from the object store: whether it is aborted.
     remote: Option<bool>,
 }
@@ -37,9 +40,15 @@ struct Entry {
     key: Option<u64>,
 }
 
+#[derive(Debug)]
+struct Addressed {
+    offsets: Range<u64>,
+    address: Bytes,
+}
+
 impl LogBatch {
     pub(super) fn new(batch: Batch) -> LogBatch {
-        LogBatch { batch, index: Index::Unparsed, remote: None }
+        LogBatch { batch, index: Index::Unparsed, addressed: Vec::new(), remote: None }
     }
 
     /// `aborted` has the offsets of the transactions' markers.
@@ -93,14 +102,16 @@ impl LogBatch {
         let size = 256 + if self.is_remote() { self.bytes().len() } else { 0 };
         let Index::Parsed(data, entries) = &self.index else { return size };
         let is_compressed = self.batch.header().attributes & CODEC_MASK != 0;
+        let size = size + size_of_val(&self.addressed[..]);
         size + size_of_val(&entries[..]) + if is_compressed { data.len() } else { 0 }
     }
 
     /// Parses the records, unless they take more than `max_size` bytes. Returns the bytes handled.
     pub(super) fn parse(&mut self, max_size: usize) -> usize {
         match self.entries(max_size) {
-            Ok((data, entries)) => {
+            Ok((data, entries, addressed)) => {
                 let size = data.len();
+                self.addressed = addressed;
                 self.index = Index::Parsed(data, entries);
                 return size;
             }
@@ -110,20 +121,41 @@ impl LogBatch {
         max_size
     }
 
-    fn entries(&self, max_size: usize) -> Result<(Bytes, Vec<Entry>), BatchError> {
+    fn entries(&self, max_size: usize) -> Result<(Bytes, Vec<Entry>, Vec<Addressed>), BatchError> {
         let mut records = self.batch.records(max_size)?;
         let mut entries = Vec::with_capacity(records.remaining());
+        let mut addressed: Vec<Addressed> = Vec::new();
+        let data = records.data().clone();
         loop {
             let position = records.position();
-            let Some(record) = records.next_ref().transpose()? else { break };
+            let mut address = None;
+            let note = |name, value| {
+                if name == ADDRESS {
+                    address = value;
+                }
+            };
+            let Some((record, _)) = records.next_encoded(note).transpose()? else { break };
+            let offset = record.offset.cast_unsigned();
+            match (address, addressed.last_mut()) {
+                (Some(address), Some(run))
+                    if run.offsets.end == offset && run.address == address =>
+                {
+                    run.offsets.end += 1;
+                }
+                (Some(address), _) => {
+                    let address = data.slice_ref(address);
+                    addressed.push(Addressed { offsets: offset..offset + 1, address });
+                }
+                (None, _) => {}
+            }
             let key = record.key.map(|key| {
                 let mut hasher = DefaultHasher::new();
                 hasher.write(key);
                 hasher.finish()
             });
-            entries.push(Entry { offset: record.offset.cast_unsigned(), position, key });
+            entries.push(Entry { offset, position, key });
         }
-        Ok((records.data().clone(), entries))
+        Ok((data, entries, addressed))
     }
 
     /// Whether there is a record to deliver at the first of these offsets, and the end of the
@@ -142,6 +174,19 @@ impl LogBatch {
                 }
             }
             _ => (true, end),
+        }
+    }
+
+    /// Whether the first of these offsets is for this queue, and the end of the offsets for which
+    /// that is the same. The batch must be parsed.
+    pub(super) fn run_of(&self, queue: &Queue, offsets: &Range<u64>) -> (bool, u64) {
+        let first = self.addressed.partition_point(|run| run.offsets.end <= offsets.start);
+        let runs = self.addressed[first..].iter();
+        let mut runs = runs.take_while(|run| run.offsets.start < offsets.end);
+        match runs.find(|run| queue.skips(&run.address)) {
+            None => (true, offsets.end),
+            Some(other) if other.offsets.start > offsets.start => (true, other.offsets.start),
+            Some(other) => (false, other.offsets.end.min(offsets.end)),
         }
     }
 

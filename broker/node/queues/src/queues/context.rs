@@ -12,6 +12,7 @@ use synod_groups::groups::partition_state::{
 use synod_log::key::PartitionKey;
 use synod_replica::partition::LogReader;
 use synod_wire::ErrorCode;
+use synod_wire::jobs::Queue;
 
 use super::batch::LogBatch;
 use super::encoding::Format;
@@ -21,6 +22,9 @@ use super::encoding::Format;
 pub(super) struct Settings {
     pub(super) share: ShareSettings,
     pub(super) topic: Arc<str>,
+    pub(super) partition_count: usize,
+    /// `None` for a plain share group, which also gets the records that are for one queue.
+    pub(super) queue: Option<Queue>,
     /// `None` if the dead-letter topic is not set, does not exist or is not enabled.
     pub(super) target: Option<Target>,
     /// The group was a queue, which is deleted. Only Kafka's clients can start it again.

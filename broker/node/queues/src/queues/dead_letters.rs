@@ -158,7 +158,11 @@ impl Archiver {
                 let StateKey { group, topic, partition } = &store.key;
                 format!("{group}/{}/{partition}/{offset}", Uuid(topic.bytes()))
             });
+            // A redrive needs it to find the key's partition after partitions were added.
+            let is_ordered = settings.share.ordered_by_key;
+            let partition_count = is_ordered.then(|| settings.partition_count.to_string());
             let optional = [
+                ("__dlq.errors.partition.count", partition_count),
                 ("__dlq.errors.topic.id", Some(Uuid(store.key.topic.bytes()).to_string())),
                 ("__dlq.errors.reason", records.errors.get(&offset).map(|it| it.to_string())),
                 ("__dlq.errors.key.generated", generated.as_ref().map(|_| "true".into())),

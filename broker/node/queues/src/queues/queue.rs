@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use synod_cluster::kafka_config::ShareSettings;
 use synod_cluster::planted::{PlantedBug, is_planted};
+use synod_wire::jobs;
 
 use super::cache::{Cache, Need, Stall};
 use super::context::Step;
@@ -44,6 +45,8 @@ pub(super) struct Queue {
 pub(super) struct Search<'a, 'b> {
     pub(super) cache: &'a mut Cache,
     pub(super) settings: &'a ShareSettings,
+    /// See [`Settings::queue`](super::context::Settings::queue).
+    pub(super) queue: Option<&'a jobs::Queue>,
     pub(super) step: &'a mut Step<'b>,
 }
 
@@ -80,13 +83,17 @@ impl Search<'_, '_> {
         need: Need,
         expired_count: &mut u64,
     ) -> Result<(bool, u64, Range<u64>), Stall> {
+        let need = Need { is_parsed: need.is_parsed || self.queue.is_some(), ..need };
         let batch = self.cache.get(offsets.start, need, self.step)?;
         let hides_aborted =
             self.settings.read_committed && !is_planted(PlantedBug::AbortedJobDelivered);
         if hides_aborted && batch.is_aborted(self.step.log.local()) {
             return Ok((false, offsets.end.min(batch.offsets().end), batch.offsets()));
         }
-        let (has_records, end) = batch.run(offsets);
+        let (has_records, end) = match (batch.run(offsets), self.queue) {
+            ((true, end), Some(queue)) => batch.run_of(queue, &(offsets.start..end)),
+            (run, _) => run,
+        };
         let oldest_ms = self.step.now.expiry_ms().saturating_sub_unsigned(self.settings.max_age_ms);
         if has_records
             && self.settings.max_age_ms > 0

@@ -11,7 +11,7 @@ use synod_log::key::PartitionKey;
 use synod_replica::attached::{Attached, AttachedKind, Context, Next};
 use synod_replica::calls::{Append, AppendAccepted, Caller, Port};
 use synod_replica::memory::{Budget, Charge};
-use synod_wire::jobs::UNLIMITED_DELIVERIES;
+use synod_wire::jobs::{Queue, UNLIMITED_DELIVERIES};
 
 use super::context::{Command, Event, Settings, Step, Target};
 use super::encoding::Format;
@@ -256,7 +256,11 @@ impl Queues {
 
 fn settings(group: &str, key: PartitionKey, view: &ConfigView<'_>, page_size: usize) -> Settings {
     let mut share = ShareSettings::new(group, view);
-    let topic = view.image.topic_by_id(TopicId::of(key)).map(|it| it.name.clone());
+    let found = view.image.topic_by_id(TopicId::of(key));
+    let topic = found.map(|it| it.name.clone()).unwrap_or_default();
+    let partition_count = found.map_or(0, |it| it.partitions.len());
+    let queue =
+        view.image.queue(group).map(|_| Queue { group: group.into(), topic: topic.to_string() });
     let target = share.dead_letters.as_ref().and_then(|it| it.target(view.image));
     // In their own topic, dead letters would be delivered and copied without end.
     let target = target.filter(|topic| topic.id != TopicId::of(key)).and_then(|topic| {
@@ -278,7 +282,7 @@ fn settings(group: &str, key: PartitionKey, view: &ConfigView<'_>, page_size: us
     };
     let is_deleted =
         view.image.deleted_queue(group).is_some() && view.image.find_queue(group).is_none();
-    Settings { share, topic: topic.unwrap_or_default(), target, is_deleted, format, page_size }
+    Settings { share, topic, partition_count, queue, target, is_deleted, format, page_size }
 }
 
 /// Share partitions grow freely in the first half of the budget. After that each is limited to a

@@ -368,7 +368,12 @@ impl SharePartition {
                 step,
             );
         }
-        let mut search = Search { cache: &mut self.cache, settings: &self.settings.share, step };
+        let mut search = Search {
+            cache: &mut self.cache,
+            settings: &self.settings.share,
+            queue: self.settings.queue.as_ref(),
+            step,
+        };
         self.waiting.step(self.queue.as_mut(), &mut self.store, &mut search);
         self.cache.trim(step.may_cache());
         let may_read = (self.has_waiters() || self.is_resuming) && !self.is_finding_start;

@@ -7,7 +7,9 @@ use synod_client_core::admin::Admin;
 use synod_client_core::cluster::{Isolation, TopicPartition};
 use synod_client_core::consumer::{Consumer, ConsumerConfig, ConsumerRecord, OffsetReset, Start};
 use synod_client_core::producer::ProducerRecord;
-use synod_wire::jobs::DEAD_LETTER_PREFIX;
+use synod_wire::jobs::{ADDRESS, DEAD_LETTER_PREFIX, Queue};
+use synod_wire::partition_for_key;
+use synod_wire::schedule::{DELAY, DELIVER_AT, SCHEDULE_ID};
 
 use crate::terminal::output::Failure;
 
@@ -15,6 +17,9 @@ use crate::terminal::output::Failure;
 const POLL_RECORDS: usize = 200;
 
 pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Headers that a redriven job loses. Its delay has passed, and it gets a new address.
+const DROPPED_HEADERS: [&str; 4] = [DELAY, DELIVER_AT, SCHEDULE_ID, ADDRESS];
 
 /// A record's partition and offset.
 pub(super) type Origin = (TopicPartition, i64);
@@ -42,6 +47,13 @@ pub(super) fn fingerprint(letter: &ConsumerRecord) -> u64 {
     hasher.finish()
 }
 
+/// The partition of a key that was in partition `old` of `old_count`, now that there are `count`.
+/// It stays the same unless its producer has hashed it as Java does.
+fn moved_partition(key: &[u8], old: i32, old_count: u32, count: u32) -> i32 {
+    let among = |count| partition_for_key(key, count).cast_signed();
+    if (1..count).contains(&old_count) && among(old_count) == old { among(count) } else { old }
+}
+
 /// Finds the records of dead letters.
 #[derive(Default)]
 pub(super) struct Originals {
@@ -50,10 +62,11 @@ pub(super) struct Originals {
 }
 
 impl Originals {
-    /// The record of a dead letter, ready to be appended again, and its size.
+    /// The record of a dead letter, ready to be appended again for this group, and its size.
     pub(super) async fn restore(
         &mut self,
         admin: &Admin,
+        group: &str,
         letter: &ConsumerRecord,
         origin @ (partition, _): &Origin,
     ) -> Result<Option<(ProducerRecord, usize)>, Failure> {
@@ -68,20 +81,28 @@ impl Originals {
                 None => return Ok(None),
             }
         };
-        let mut record =
-            ProducerRecord::new(partition.topic.clone()).partition(partition.partition);
+        let mut index = partition.partition;
+        let old_count = header(letter, "partition.count").and_then(|count| count.parse().ok());
+        if let Some((key, old_count)) = key.zip(old_count) {
+            let count = admin.cluster().topic(&partition.topic, false).await?.partitions.len();
+            index = moved_partition(key, index, old_count, count as u32);
+        }
+        let mut record = ProducerRecord::new(partition.topic.clone()).partition(index);
         if let Some(key) = key {
             record = record.key(key.clone());
         }
         if let Some(value) = &found.value {
             record = record.value(value.clone());
         }
-        for (name, value) in found.headers.iter().filter(|it| !it.0.starts_with(DEAD_LETTER_PREFIX))
-        {
+        let is_kept =
+            |name: &str| !name.starts_with(DEAD_LETTER_PREFIX) && !DROPPED_HEADERS.contains(&name);
+        for (name, value) in found.headers.iter().filter(|(name, _)| is_kept(name)) {
             record = record.header(name, value.clone());
         }
+        let address = Queue { group: group.into(), topic: partition.topic.to_string() }.address();
         let size = crate::records::size_of(std::slice::from_ref(found));
-        Ok(Some((record, 128 + 10 * found.headers.len() + size)))
+        let size = 160 + address.len() + 10 * found.headers.len() + size;
+        Ok(Some((record.header(ADDRESS, Some(address.into())), size)))
     }
 
     /// Reads a record, unless retention or compaction has removed it.
@@ -124,4 +145,20 @@ pub(super) async fn consumer(
     let mut consumer = Consumer::new(cluster.clone(), config)?;
     consumer.assign([(partition.clone(), start)]).await?;
     Ok(consumer)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn key_follows_added_partitions_only_if_it_was_hashed_as_in_java() {
+        for key in (0..50).map(|number: u32| number.to_be_bytes()) {
+            let [old, new] = [2, 7].map(|count| partition_for_key(&key, count).cast_signed());
+            assert_eq!(moved_partition(&key, old, 2, 7), new);
+            assert_eq!(moved_partition(&key, 1 - old, 2, 7), 1 - old);
+            assert_eq!(moved_partition(&key, old, 2, 2), old);
+            assert_eq!(moved_partition(&key, old, 0, 7), old);
+        }
+    }
 }

@@ -9,8 +9,9 @@ use jiff::Timestamp;
 use synod_client_core::admin::Admin;
 use synod_client_core::cluster::{Isolation, OffsetSpec, TopicPartition};
 use synod_client_core::consumer::{ConsumerRecord, Start};
-use synod_wire::jobs::{Command, Queue};
+use synod_wire::jobs::{ADDRESS, Command, Queue};
 
+use super::configure::{ISOLATION, definition};
 use super::letter::{POLL_TIMEOUT, consumer};
 use super::topics;
 use crate::access::admin_args::AdminArgs;
@@ -48,22 +49,26 @@ struct Peek<'a> {
     isolation: Isolation,
     /// Apache Kafka reports only the start offset, after which some jobs may be finished.
     lists_unfinished: bool,
+    /// A plain share group also gets the jobs that are for one queue.
+    is_queue: bool,
 }
 
 pub(super) async fn run(args: PeekArgs) -> Result<(), Failure> {
     let admin = &args.admin.admin().await?;
     let group = &args.group;
     topics::of(admin, group).await?;
+    let is_queue = definition(admin, group).await?.is_some();
     // Without the permission to read the configs, the default applies.
-    let is_committed = admin.group_configs(group).await.unwrap_or_default().iter().any(|it| {
-        it.name == "share.isolation.level" && it.value.as_deref() == Some("read_committed")
-    });
+    let configs = admin.group_configs(group).await.unwrap_or_default();
+    let level = configs.iter().find(|it| it.name == ISOLATION);
+    let is_committed = level.map_or(is_queue, |it| it.value.as_deref() == Some("read_committed"));
     let peek = &Peek {
         admin,
         group,
         count: args.count.into(),
         isolation: if is_committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted },
         lists_unfinished: admin.has_job_commands().await?,
+        is_queue,
     };
     let partitions = stream::iter(admin.share_group_offsets(group).await?);
     let mut reads = partitions
@@ -89,7 +94,13 @@ impl Peek<'_> {
         let Some(start) = start else { return Ok(Vec::new()) };
         let ranges = self.unfinished(&at, start).await?;
         let Some(first) = ranges.first() else { return Ok(Vec::new()) };
+        let queue = Queue { group: self.group.into(), topic: at.topic.to_string() };
         let is_unfinished = |record: &ConsumerRecord| {
+            let address = record.headers.iter().rfind(|(name, _)| *name == ADDRESS);
+            let address = address.and_then(|(_, value)| value.as_deref());
+            if self.is_queue && address.is_some_and(|address| queue.skips(address)) {
+                return false;
+            }
             let index = ranges.partition_point(|range| range.end <= record.offset);
             ranges.get(index).is_some_and(|range| range.contains(&record.offset))
         };

@@ -17,7 +17,6 @@ use synod_client_core::producer::{
 use synod_wire::ErrorCode;
 use synod_wire::security::Escaped;
 
-use super::configure::{DEAD_LETTER_TOPIC, own_configs};
 use super::letter::{Origin, Originals, POLL_TIMEOUT, consumer, fingerprint, origin};
 use super::pending::{PendingLetters, progress_id};
 use super::topics;
@@ -41,17 +40,16 @@ const NAMED_LETTERS: u64 = 20;
 /// Arguments of `queue redrive`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Each record is appended to its partition again, so all groups that read the
-topic see it again. If a dead letter has only headers, the record is read from
-its topic. The progress is stored in the consumer group GROUP.redrive: an
-interrupted run can be repeated, but a queue that reads uncommitted records
-(the default) then gets up to 200 of them twice. If the progress has expired,
-dead letters that were not deleted are moved again.")]
+Each record is appended to its topic again, and the topic's other queues skip
+it. If a dead letter has only headers, the record is read from its topic. The
+progress is stored in the consumer group GROUP.redrive, so an interrupted run
+can be repeated. If the progress has expired, dead letters that were not deleted
+are moved again.")]
 pub struct RedriveArgs {
     /// Id of the share group
     #[arg(add = complete::groups())]
     pub group: String,
-    /// Read this dead-letter topic [default: the one in the group's configs]
+    /// Read only this dead-letter topic [default: the queue's current and former ones]
     #[arg(long, value_name = "TOPIC", add = complete::topics())]
     pub from: Option<String>,
     /// Keep the dead letters in the dead-letter topic
@@ -116,8 +114,7 @@ struct Source {
 }
 
 pub(super) async fn run(args: RedriveArgs) -> Result<(), Failure> {
-    let consequence =
-        format!("This appends all dead letters of {} to their topics again.", args.group);
+    let consequence = format!("This returns all dead letters of {} to the queue.", args.group);
     prompt::confirm_on_terminal(args.yes || args.dry_run, &consequence)?;
     Box::pin(redrive(args, None, false)).await
 }
@@ -141,13 +138,7 @@ async fn redrive(
     discards: bool,
 ) -> Result<(), Failure> {
     let (admin, group) = (&args.admin.admin().await?, &args.group);
-    let topic = match &args.from {
-        Some(topic) => Some(topic.clone()),
-        None => own_configs(admin, group).await?.remove(DEAD_LETTER_TOPIC),
-    };
-    let topic = topic.filter(|it| !it.is_empty()).ok_or_else(|| {
-        Failure::failed(format!("queue {group} has no dead-letter topic: specify one with --from"))
-    })?;
+    let sources = sources(admin, &args, chosen.is_some()).await?;
     let (partitions, progress) = (size_limits(admin, group).await?, Progress::new("record", None));
     let (producer, originals, seen, report) = Default::default();
     let mut redrive = Redrive {
@@ -163,12 +154,8 @@ async fn redrive(
         progress,
     };
     redrive.connect(Compression::None).await?;
-    // Only now is the last transaction of an earlier run complete. A record that fails again during
-    // this run stays a dead letter.
-    for (index, pending) in PendingLetters::load(admin, group, &topic).await? {
-        let (partition, (offsets, records)) =
-            (TopicPartition::new(&*topic, index), Default::default());
-        let mut source = Source { partition, pending, offsets, records };
+    // Only now is the last transaction of an earlier run complete.
+    for mut source in Source::load(admin, group, &sources).await? {
         let kept = redrive.drain(&mut source).await?;
         if kept > 0 && !args.keep && !args.dry_run {
             let deleted = admin.delete_records([(source.partition, Some(kept))].into()).await;
@@ -199,12 +186,44 @@ async fn redrive(
         print(&format!(
             "{verb} {} dead letters from {}{copies}\n",
             moved + discarded,
-            Escaped(&topic)
+            Escaped(&sources.join(", "))
         ))
     })?;
     match skipped {
         0 => Ok(()),
         count => Err(Failure::failed(format!("skipped {count} dead letters"))),
+    }
+}
+
+/// The dead-letter topics to read. A position is one in the latest, unless `--from` names another.
+async fn sources(
+    admin: &Admin,
+    args: &RedriveArgs,
+    has_positions: bool,
+) -> Result<Vec<String>, Failure> {
+    let group = &args.group;
+    let mut topics = match &args.from {
+        Some(topic) => vec![topic.clone()],
+        None => PendingLetters::topics(admin, group).await?,
+    };
+    let last = topics.len().checked_sub(1).ok_or_else(|| {
+        Failure::failed(format!("queue {group} has no dead-letter topic: specify one with --from"))
+    })?;
+    Ok(topics.split_off(if has_positions { last } else { 0 }))
+}
+
+impl Source {
+    /// Notes where each partition ends, so that a record which fails again during this run stays a
+    /// dead letter.
+    async fn load(admin: &Admin, group: &str, topics: &[String]) -> Result<Vec<Source>, Failure> {
+        let mut all = Vec::new();
+        for topic in topics {
+            for (index, pending) in PendingLetters::load(admin, group, topic).await? {
+                let partition = TopicPartition::new(&**topic, index);
+                all.push(Source { partition, pending, offsets: Vec::new(), records: Vec::new() });
+            }
+        }
+        Ok(all)
     }
 }
 
@@ -288,7 +307,8 @@ impl Redrive<'_> {
         let Some(&limit) = self.partitions.get(&identity.0.0) else {
             return Ok(self.skip(position, "its partition is no longer in the queue's topics"));
         };
-        let Some((record, size)) = self.originals.restore(self.admin, letter, &identity.0).await?
+        let Some((record, size)) =
+            self.originals.restore(self.admin, &self.args.group, letter, &identity.0).await?
         else {
             return Ok(self.skip(position, "its record is no longer in the queue's topics"));
         };
@@ -316,7 +336,7 @@ impl Redrive<'_> {
     }
 
     /// Moves a record that may fit only if it is compressed. Returns false if it does not fit.
-    /// Workers would run the other records of an aborted transaction, so it has none.
+    /// A plain share group would get the other records of an aborted transaction, so it has none.
     async fn move_alone(
         &mut self,
         source: &mut Source,

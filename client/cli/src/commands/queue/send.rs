@@ -8,6 +8,7 @@ use bytes::Bytes;
 use clap::Args;
 use synod_client_core::admin::Admin;
 use synod_client_core::producer::{Producer, ProducerConfig};
+use synod_wire::jobs::{ADDRESS, Queue};
 use synod_wire::security::Escaped;
 
 use super::topics;
@@ -24,7 +25,8 @@ use crate::terminal::output::{Failure, print};
 /// Arguments of `queue send`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-`synod produce TOPIC` sends many jobs, one for each line.
+The job is for this queue alone. `synod produce TOPIC` sends many jobs, one for
+each line, to all queues of the topic.
 
 Example:
   synod queue send mail '{\"to\": \"ann\"}' --delay 10m")]
@@ -55,10 +57,14 @@ pub(super) async fn run(args: SendArgs) -> Result<(), Failure> {
     let topic = choose_topic(&admin, &args.group, args.topic).await?;
     let value = args.value.map_or_else(read_value, |value| Ok(value.into_vec()))?;
     let schedule = ScheduleArgs { delay: args.delay, at: None, schedule_id: None, cancel: false };
+    let address = Queue { group: args.group.clone(), topic: topic.clone() }.address();
+    let mut headers = Vec::from_iter(args.header.iter().map(|it| parse_header(it)));
+    headers.extend(schedule.headers());
+    headers.push((ADDRESS.into(), Some(address.into())));
     let shape = Shape {
         topic: schedule.topic(admin.cluster(), &topic).await?.into(),
         key: args.key.map(Bytes::from),
-        headers: args.header.iter().map(|it| parse_header(it)).chain(schedule.headers()).collect(),
+        headers,
         ..Shape::default()
     };
     let config = ProducerConfig::default()

@@ -1,3 +1,4 @@
+mod addresses;
 mod dead_letters;
 mod delivery;
 mod durability;

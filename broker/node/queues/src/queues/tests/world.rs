@@ -96,6 +96,8 @@ impl World {
             is_deleted: false,
             share,
             topic: "jobs".into(),
+            partition_count: 4,
+            queue: None,
             target: Some(TARGET),
             format: Format::Pages,
             page_size: PAGE_SIZE,
