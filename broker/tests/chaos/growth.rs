@@ -300,6 +300,7 @@ async fn new_jobs_and_scheduled_records_are_delivered_after_their_logs_were_lost
     }
     let cli = crate::mirror::Cli(cluster.kafka(1).to_string());
     cli.run("topic alter later --set schedule.target=due");
+    cli.run("queue create jobs");
     let deliver = |lines: &str, count| {
         for topic in ["jobs", "later"] {
             cli.feed(&format!("produce {topic}"), lines);

@@ -42,6 +42,14 @@ fn records(broker: &Broker, topic: &str, from: usize) -> Vec<Value> {
     text.lines().skip(from).map(record).collect()
 }
 
+/// One of [`records`] after a redrive of the queue `jobs`.
+fn redriven(record: &Value) -> Value {
+    let mut record = record.clone();
+    let headers = record[2].as_array_mut().expect("a list");
+    headers.push(json!({"name": "synod-queue", "value": "jobs/jobs"}));
+    record
+}
+
 #[test]
 fn describe_and_metrics_count_the_records_of_a_queue_by_state() {
     let broker = start(&[]);
@@ -196,7 +204,7 @@ fn redrive_moves_copies_and_header_only_dead_letters_once() {
     Cli(broker.kafka().into()).fails("queue redrive jobs", "skipped dead letter 0:1");
     assert_eq!(records(&broker, "dlq.jobs", 0).len(), 3);
     assert_eq!(synod(&broker, "queue discard jobs 1")["discarded"], 1);
-    assert_eq!(records(&broker, "jobs", 1), [jobs[0].clone(), jobs[2].clone()]);
+    assert_eq!(records(&broker, "jobs", 1), [&jobs[0], &jobs[2]].map(redriven));
     let left = records(&broker, "dlq.jobs", 0);
     assert!(left.len() == 1 && left[0][1] == "foreign", "{left:?}");
 }
@@ -253,7 +261,7 @@ fn large_job_without_a_key_passes_through_a_small_compacted_dead_letter_topic() 
     fail_jobs(&broker, "", &format!("{}\nsmall\n", "x".repeat(2 << 20)));
     let jobs = records(&broker, "jobs", 0);
     assert_eq!(synod(&broker, "queue redrive jobs --keep")["moved"], 2);
-    assert!(records(&broker, "jobs", 2) == jobs);
+    assert!(records(&broker, "jobs", 2) == Vec::from_iter(jobs.iter().map(redriven)));
 }
 
 #[test]
@@ -272,8 +280,7 @@ fn purge_drops_waiting_and_delayed_jobs_and_only_deletion_counts_as_expiry() {
     let series = r#"synod_queue_expired_total{consumergroup="jobs",topic="jobs"}"#;
     until_ok(|| i16::from(sample(&scrape(&broker), series) != Some(3.0)));
     assert_eq!(finish_jobs(&broker), "f");
-    let (_, _, warning) = cli.attempt("queue alter jbos --backoff 1s", "");
-    assert!(warning.contains("jbos does not exist"), "{warning}");
+    cli.fails("queue alter jbos --backoff 1s", "jbos does not exist");
 }
 
 #[test]
@@ -290,5 +297,7 @@ fn group_that_starts_at_the_end_gets_the_first_jobs_of_an_added_partition() {
     });
     cli.run("topic add-partitions jobs --to 2");
     cli.feed("produce jobs --partition 1", "first");
+    drop(worker);
+    cli.run("queue create jobs");
     assert_eq!(cli.run("queue work jobs --count 1 -- cat"), "first");
 }

@@ -8,22 +8,28 @@ use std::process::{Child, ChildStderr, Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use super::block_on;
-use super::share::{broker, group, short_lock_ms};
+use super::share::{broker, short_lock_ms};
 use crate::support::broker::Broker;
 use crate::support::cli::{command, feed, json, printed, refused, run, topic, unique};
 use crate::support::namespaces;
 
+/// Makes a queue of a topic. Apache Kafka has no backoff, and no dead-letter topics.
+fn create(broker: &Broker, topic: &str, flags: &[&str]) {
+    let is_synod = std::env::var_os("SYNOD_INTEROP_BROKERS").is_none();
+    let backoff: &[_] = if is_synod { &["--backoff=0"] } else { &[] };
+    printed(broker, &[&["queue", "create", topic, "--no-dead-letters"], backoff, flags].concat());
+}
+
 /// A queue with one partition and these lines.
 fn queue(broker: &Broker, lines: &str) -> String {
     let topic = topic(broker, "jobs", "1");
-    printed(broker, &["queue", "create", &topic, "--no-dead-letters"]);
+    create(broker, &topic, &[]);
     feed(broker, &["produce", &topic], lines.as_bytes());
     topic
 }
 
-fn work<'a>(topic: &'a str, group: &'a str, flags: &[&'a str], script: &'a str) -> Vec<&'a str> {
-    [&["queue", "work", topic, "-g", group], flags, &["--", "sh", "-c", script]].concat()
+fn work<'a>(queue: &'a str, flags: &[&'a str], script: &'a str) -> Vec<&'a str> {
+    [&["queue", "work", queue], flags, &["--", "sh", "-c", script]].concat()
 }
 
 /// Offset, delivery count and outcome of each job, sorted.
@@ -38,20 +44,13 @@ fn outcomes(output: &[u8]) -> Vec<String> {
     lines
 }
 
-/// What a worker prints after the warning that its group is new.
-fn after_warning(errors: &[u8]) -> &str {
-    let (warning, rest) = str::from_utf8(errors).expect("text").split_once('\n').expect("a line");
-    assert!(warning.contains(" is new, so it also gets the jobs"), "{warning}");
-    rest
-}
-
 #[test]
-fn a_new_group_runs_earlier_jobs_and_the_exit_code_decides_the_outcome() {
+fn exit_code_decides_the_outcome() {
     let broker = broker();
-    let (topic, group) = (queue(&broker, "ok\nbad\nflaky\ncrash\n"), unique("workers"));
+    let topic = queue(&broker, "ok\nbad\nflaky\ncrash\n");
     let script = r#"echo noise; case $(cat)-$SYNOD_JOB_DELIVERY_COUNT in
         bad-*) exit 65;; flaky-1) exit 1;; crash-*) kill -9 $$;; esac"#;
-    let output = run(&broker, &work(&topic, &group, &["-j", "3", "-e", "-J"], script));
+    let output = run(&broker, &work(&topic, &["-j", "3", "-e", "-J"], script));
     assert!(output.status.success(), "{output:?}");
     let mut expected = vec!["0 1 accepted", "1 1 rejected", "2 1 released", "2 2 accepted"];
     expected.extend([
@@ -63,14 +62,15 @@ fn a_new_group_runs_earlier_jobs_and_the_exit_code_decides_the_outcome() {
     ]);
     assert_eq!(outcomes(&output.stdout), expected);
     assert_eq!(String::from_utf8_lossy(&output.stdout).matches(r#""next":"dropped""#).count(), 2);
-    assert_eq!(after_warning(&output.stderr), "noise\n".repeat(9));
-    assert_eq!(printed(&broker, &work(&topic, &group, &["-e"], "cat")), "");
+    assert_eq!(String::from_utf8_lossy(&output.stderr), "noise\n".repeat(9));
+    assert_eq!(printed(&broker, &work(&topic, &["-e"], "cat")), "");
 }
 
 #[test]
 fn a_job_gets_any_key_and_headers_without_a_shell() {
     let broker = broker();
     let topic = topic(&broker, "jobs", "2");
+    create(&broker, &topic, &[]);
     let large = "k".repeat(200_000);
     let now = std::time::UNIX_EPOCH.elapsed().expect("a clock").as_millis();
     let records = [
@@ -126,9 +126,9 @@ fn jobs_run_concurrently_and_a_count_leaves_the_rest_untouched() {
         directory.path().display()
     );
     let flags = ["-j", "3", "-c", "4", "--job-timeout", "30", "-J"];
-    let first = printed(&broker, &work(&topic, &topic, &flags, &script));
+    let first = printed(&broker, &work(&topic, &flags, &script));
     assert_eq!(outcomes(first.as_bytes()), [0, 1, 2, 3].map(|it| format!("{it} 1 accepted")));
-    let rest = printed(&broker, &work(&topic, &topic, &["-j", "3", "-e", "-J"], "true"));
+    let rest = printed(&broker, &work(&topic, &["-j", "3", "-e", "-J"], "true"));
     assert_eq!(outcomes(rest.as_bytes()), ["4 1 accepted", "5 1 accepted"]);
 }
 
@@ -136,16 +136,15 @@ fn jobs_run_concurrently_and_a_count_leaves_the_rest_untouched() {
 fn a_job_keeps_its_lock_until_it_ends_or_times_out() {
     let broker = broker();
     let topic = queue(&broker, "slow\n");
-    let group = block_on(group(&broker, &[("share.record.lock.duration.ms", short_lock_ms())]));
-    let output =
-        run(&broker, &work(&topic, &group, &["-c", "1", "--job-timeout", "0.1"], "sleep 600"));
+    create(&broker, &topic, &["--lock-duration", &format!("{}ms", short_lock_ms())]);
+    let output = run(&broker, &work(&topic, &["-c", "1", "--job-timeout", "0.1"], "sleep 600"));
     let result = "killed at the job timeout; released for another delivery";
     assert_eq!(
-        after_warning(&output.stderr),
+        String::from_utf8_lossy(&output.stderr),
         format!("synod: {topic}-0, offset 0, delivery 1: {result}\n")
     );
     let script = format!("sleep $(({} * 3 / 2000))", short_lock_ms());
-    let output = printed(&broker, &work(&topic, &group, &["-j", "2", "-e", "-J"], &script));
+    let output = printed(&broker, &work(&topic, &["-j", "2", "-e", "-J"], &script));
     assert_eq!(outcomes(output.as_bytes()), ["0 2 accepted"]);
 }
 
@@ -166,27 +165,34 @@ fn a_command_that_cannot_start_costs_no_delivery() {
     fails(path);
     fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).expect("executable");
     fails(path);
-    let output = printed(&broker, &work(&topic, &topic, &["-e", "-J"], "true"));
+    let output = printed(&broker, &work(&topic, &["-e", "-J"], "true"));
     assert_eq!(outcomes(output.as_bytes()), ["0 1 accepted", "1 1 accepted", "2 1 accepted"]);
 }
 
 #[test]
-fn a_missing_topic_or_a_consumer_group_is_an_error() {
+fn worker_takes_only_an_existing_queue_and_its_own_topics() {
     let broker = broker();
-    let topic = queue(&broker, "a\n");
-    let (_, error) = refused(&broker, &work("no-such-topic", &topic, &[], "true"));
-    assert!(error.contains("no-such-topic"), "{error}");
-    let group = unique("readers");
-    printed(&broker, &["consume", &topic, "-g", &group, "-e"]);
-    let (_, error) = refused(&broker, &work(&topic, &group, &[], "true"));
-    assert!(error.contains("is a consumer group"), "{error}");
+    let (jobs, plain) = (queue(&broker, "a\n"), topic(&broker, "plain", "1"));
+    feed(&broker, &["produce", &plain], b"b\n");
+    let (readers, mistyped) = (unique("readers"), unique("jbos"));
+    printed(&broker, &["consume", &jobs, "-g", &readers, "-e"]);
+    for (first, flags, reason) in [
+        (&plain, &["-e"][..], format!("`synod queue create {plain}`")),
+        (&jobs, &["-e", "-g", &mistyped], format!("queue {mistyped} does not exist")),
+        (&jobs, &["-e", "-g", &readers], readers.clone()),
+        (&plain, &["-e", "-g", &jobs], format!("does not read {plain}")),
+    ] {
+        let (code, error) = refused(&broker, &work(first, flags, "cat"));
+        assert!(code == 1 && error.contains(&reason), "{error}");
+    }
+    assert_eq!(printed(&broker, &work(&jobs, &["-e", "-g", &jobs], "cat")), "a");
 }
 
 type Running = (Child, Lines<BufReader<ChildStderr>>);
 
 /// A worker whose job has printed `started`.
 fn running(broker: &Broker, topic: &str, slots: &str, script: &str) -> Running {
-    let mut command = command(broker, &work(topic, topic, &["-J", "-j", slots], script));
+    let mut command = command(broker, &work(topic, &["-J", "-j", slots], script));
     let mut worker =
         command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it runs");
     let mut lines = BufReader::new(worker.stderr.take().expect("a pipe")).lines();
@@ -224,7 +230,7 @@ fn one_signal_lets_jobs_finish_and_a_second_kills_and_releases_them() {
     let script = format!("echo started; until [ -e {} ]; do sleep 0.05; done", gate.display());
     let (worker, _lines) = stopping(&broker, &topic, "1", &script);
     // Meanwhile the partition's other job goes to another worker.
-    let rest = printed(&broker, &work(&topic, &topic, &["-c", "1", "-J"], "true"));
+    let rest = printed(&broker, &work(&topic, &["-c", "1", "-J"], "true"));
     assert_eq!(outcomes(rest.as_bytes()), ["1 1 accepted"]);
     fs::write(gate, "").expect("written");
     let output = worker.wait_with_output().expect("it ends");
@@ -262,7 +268,7 @@ fn stopping_workers_use_up_no_delivery() {
     // Its free slots have a fetch waiting when the signal arrives.
     let (mut worker, _lines) = stopping(&broker, &topic, "4", &script);
     feed(&broker, &["produce", &topic], b"a\nb\n");
-    let rest = printed(&broker, &work(&topic, &topic, &["-c", "2", "-J"], "true"));
+    let rest = printed(&broker, &work(&topic, &["-c", "2", "-J"], "true"));
     fs::write(gate, "").expect("written");
     assert!(worker.wait().expect("it ends").success());
     assert_eq!(outcomes(rest.as_bytes()), ["1 1 accepted", "2 1 accepted"]);

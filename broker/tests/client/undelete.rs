@@ -91,6 +91,7 @@ fn queues_and_schedules_continue_where_they_were() {
         let output = run(broker, &["queue", "work", "due", "-g", "q", "-e", "--", "cat"]);
         String::from_utf8(output.stdout).expect("text")
     };
+    synod(&broker, "queue create q --topic due");
     schedule(&broker, "", "first");
     values(&broker, "due", 1);
     assert_eq!(work(&broker), "first");

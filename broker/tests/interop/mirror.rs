@@ -117,7 +117,7 @@ fn share_group_moves_to_synod_and_back_even_after_its_mirror_was_deleted() {
     let (kafka, target) = (Kafka::start("start", &[]), Broker::start());
     let (old, new) = (Cli(kafka.addresses[0].clone()), Cli(target.kafka().into()));
     let work = |cli: &Cli| cli.run("queue work jobs --count 2 -- cat");
-    old.run("topic create jobs");
+    old.run("queue create jobs --no-dead-letters");
     old.feed("produce jobs", "x\ny\na\nb\n");
     assert_eq!(work(&old), "xy");
     new.until(&format!("mirror check --source {}", old.0), "finished records would run again");
@@ -126,6 +126,7 @@ fn share_group_moves_to_synod_and_back_even_after_its_mirror_was_deleted() {
     new.run(&create);
     new.catch_up();
     new.run("mirror promote old --yes --wait=60");
+    new.run("queue create jobs --no-dead-letters");
     new.feed("produce jobs", "c\nd\ne\nf\n");
     assert_eq!(work(&new), "cd");
     new.run("mirror delete old");

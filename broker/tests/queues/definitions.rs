@@ -110,7 +110,8 @@ fn sqs_finds_a_second_queue_on_a_topic_and_the_dead_letter_queue() {
     site.sqs("SendMessage", "orders", json!({"MessageBody": "later", "DelaySeconds": 900}));
     site.release("orders", &site.take("orders").1);
     assert_eq!(site.take("dlq.orders").0, "one");
-    assert_eq!(site.api("POST", "/audit/receive", "").1["jobs"][0]["value"], "one");
+    site.send("audit", &["two"]);
+    assert_eq!(site.api("POST", "/audit/receive", "").1["jobs"][0]["value"], "two");
 
     site.sqs(
         "SetQueueAttributes",
@@ -159,13 +160,17 @@ fn group_of_an_older_command_line_is_migrated_and_a_plain_share_group_is_not() {
     let (_broker, site) = start();
     site.cli.feed("produce orders", "a\nb\n");
     for group in ["plain", "released"] {
-        site.cli.run(&format!("queue work orders --group {group} --count 1 -- true"));
+        site.cli.run(&format!("group config {group} --set share.auto.offset.reset=earliest"));
+        let job = site.api("POST", &format!("/{group}/receive?topic=orders&wait=20s"), "").1;
+        let receipt = json!({"receipt": job["jobs"][0]["receipt"], "topic": "orders"});
+        assert_eq!(site.api("POST", &format!("/{group}/acknowledge"), &receipt.to_string()).0, 200);
     }
     site.cli.run("group config released --set share.acquire.mode=record_limit");
     until(|| site.describe("released")["kind"] == "jobs");
     assert_eq!(site.drain("released"), ["b"]);
     assert_eq!(site.describe("plain")["kind"], Value::Null);
     assert_eq!(site.api("POST", "/plain/receive?topic=orders", "").1["jobs"][0]["value"], "b");
+    site.cli.fails("queue work orders --group plain -- true", "plain does not exist");
     site.cli.run("group delete plain");
 }
 

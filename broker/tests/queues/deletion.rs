@@ -46,7 +46,7 @@ fn topic_that_another_queue_reads_outlives_the_queue_that_created_it() {
     let (_broker, site) = start();
     site.cli.run("queue create orders");
     site.cli.run("queue create audit --topic orders");
-    site.send("orders", &["one"]);
+    site.cli.feed("produce orders", "one");
     let (_, _, notice) = site.cli.attempt("queue delete orders --with-topics", "");
     assert!(notice.contains("kept topic orders, because another queue uses it"), "{notice}");
     assert_eq!(site.listed("topic list", "name"), "dlq.audit orders orders.delayed");

@@ -1,5 +1,6 @@
 //! One queue through all its interfaces: the command line, HTTP, SQS, `apply` and Kafka's API.
 
+mod defaults;
 mod definitions;
 mod deletion;
 mod model;

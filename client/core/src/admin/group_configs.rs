@@ -93,25 +93,6 @@ impl Admin {
         let done = only(changed.await?.responses, &what)?;
         answered(&what, done.error_code, &done.error_message)
     }
-
-    /// Waits until every broker that responds has the group's own value of a config.
-    #[doc(hidden)]
-    pub async fn wait_for_group_config(&self, id: &str, name: &str) -> Result<(), Error> {
-        let (request, metadata) = (describe_request(id), self.cluster.metadata());
-        let check = async |broker| {
-            let asked = async { self.cluster.broker(broker).await?.send(&request).await };
-            let Ok(response) = asked.await else { return Ok(()) };
-            let mut configs = response.results.iter().flat_map(|result| &result.configs);
-            let lags = configs.any(|it| &*it.name == name && it.config_source != GROUP_SOURCE);
-            let code = if lags { ErrorCode::REQUEST_TIMED_OUT } else { ErrorCode::NONE };
-            let reason = format!("broker {broker} has not applied {name}");
-            Error::check(code, || format!("group {id}"), Some(&reason))
-        };
-        for broker in metadata.brokers() {
-            self.cluster.retry(|| check(broker.id)).await?;
-        }
-        Ok(())
-    }
 }
 
 fn describe_request(id: &str) -> DescribeConfigsRequest {

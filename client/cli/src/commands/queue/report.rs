@@ -38,7 +38,7 @@ enum Next {
 pub(super) struct Reporter<'a> {
     pub(super) admin: &'a Admin,
     pub(super) consumer: &'a ShareConsumer,
-    pub(super) queue: &'a Queue,
+    pub(super) group: &'a str,
     /// Whether the cluster puts a job's error into its dead letter.
     pub(super) notes_errors: bool,
     pub(super) is_json: bool,
@@ -92,7 +92,7 @@ impl Reporter<'_> {
         let next = self.next(record, ended.acknowledgement()).await;
         if self.notes_errors && next.is_none_or(|it| it == Next::DeadLetter) {
             let note = Command::NoteJobError {
-                queue: self.queue.clone(),
+                queue: Queue { group: self.group.into(), topic: record.topic.to_string() },
                 partition: record.partition.cast_unsigned(),
                 offset: record.offset.cast_unsigned(),
                 error: format!("{ended}: {}", ended.stderr).trim_end_matches([':', ' ']).into(),
@@ -104,7 +104,7 @@ impl Reporter<'_> {
     }
 
     async fn next(self, record: &ShareRecord, kind: Acknowledgement) -> Option<Next> {
-        let configs = self.admin.group_configs(&self.queue.group).await.ok()?;
+        let configs = self.admin.group_configs(self.group).await.ok()?;
         let config = |name| configs.iter().find(|it| it.name == name)?.value.as_ref();
         let limit: u16 = config("share.delivery.count.limit")?.parse().ok()?;
         let is_last =

@@ -1,5 +1,6 @@
 //! `synod queue work`: runs a command for each record of a queue.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::time::Duration;
 
@@ -11,14 +12,13 @@ use synod_client_core::Error;
 use synod_client_core::consumer::{
     Acknowledgement, AcknowledgementMode, ShareConfig, ShareConsumer, ShareRecord,
 };
-use synod_wire::jobs::Queue;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::job::{Ended, Job, check_program};
 use super::processes::Processes;
 use super::report::{Reporter, name};
-use super::work_group::{start_new_group_at_earliest, wait_until_empty};
+use super::work_group::{topics_to_work_on, wait_until_empty};
 use crate::access::admin_args::AdminArgs;
 use crate::access::connect::parse_timeout;
 use crate::arguments::complete;
@@ -44,20 +44,20 @@ kills them and releases their records.
 
 Examples:
   synod queue work mail --concurrency 8 -- ./send-mail
-  synod queue work mail --group audit --until-empty -- sh -c 'cat; echo'";
+  synod queue work audit --until-empty -- sh -c 'cat; echo'";
 
 /// Arguments of `queue work`.
 #[derive(Debug, Args)]
 #[command(after_help = HELP)]
 pub struct WorkArgs {
-    /// Topic with the jobs
-    #[arg(add = complete::topics())]
-    topic: String,
+    /// Name of an existing queue, or with --group one of its topics
+    #[arg(add = complete::groups())]
+    queue: String,
     /// Command to run for each record
     #[arg(last = true, required = true)]
     command: Vec<OsString>,
-    /// Share group to join. A new group starts at the first record [default: the topic]
-    #[arg(short, long, add = complete::groups())]
+    /// Take the jobs of this queue from only one topic, which the first argument names
+    #[arg(short, long, value_name = "QUEUE", add = complete::groups())]
     group: Option<String>,
     /// Run up to this many jobs at a time
     #[arg(
@@ -68,7 +68,7 @@ pub struct WorkArgs {
         value_parser = clap::value_parser!(u16).range(1..)
     )]
     concurrency: u16,
-    /// Exit once the group has no unfinished records in the topic
+    /// Exit once the queue has no unfinished jobs
     #[arg(short = 'e', long, alias = "exit")]
     until_empty: bool,
     /// Exit after this many jobs
@@ -85,20 +85,22 @@ pub(super) async fn run(args: WorkArgs) -> Result<(), Failure> {
     check_program(&args.command)?;
     let admin = args.admin.admin().await?;
     let cluster = admin.cluster();
-    suggesting(cluster, &args.topic, cluster.topic(&args.topic, false).await).await?;
-    let group = args.group.as_ref().unwrap_or(&args.topic).clone();
-    let queue = &Queue { group, topic: args.topic.clone() };
+    let group = args.group.as_deref().unwrap_or(&args.queue);
+    let chosen = args.group.is_some().then_some(args.queue.as_str());
+    let topics = &topics_to_work_on(&admin, group, chosen).await?;
+    for topic in topics {
+        suggesting(cluster, topic, cluster.topic(topic, false).await).await?;
+    }
     let (notes_errors, is_json) = (admin.has_job_commands().await?, args.admin.json);
-    start_new_group_at_earliest(&admin, queue).await?;
-    let config = ShareConfig::new(queue.group.as_str())
+    let config = ShareConfig::new(group)
         .acknowledgement_mode(AcknowledgementMode::Explicit)
         .record_limit(Some(0));
     let consumer = ShareConsumer::new(cluster.clone(), config)?;
-    consumer.subscribe([args.topic.as_str()]);
+    consumer.subscribe(topics.iter().map(String::as_str));
     let (kill, processes) = (CancellationToken::new(), Processes::new());
-    let reporter = Reporter { admin: &admin, consumer: &consumer, queue, notes_errors, is_json };
+    let reporter = Reporter { admin: &admin, consumer: &consumer, group, notes_errors, is_json };
     let result = tokio::select! {
-        result = Worker::new(&args, reporter, &processes, &kill).run() => result,
+        result = Worker::new(&args, topics, reporter, &processes, &kill).run() => result,
         never = processes.reap_orphans() => match never {},
     };
     let interrupted = async {
@@ -113,6 +115,7 @@ pub(super) async fn run(args: WorkArgs) -> Result<(), Failure> {
 
 struct Worker<'a> {
     args: &'a WorkArgs,
+    topics: &'a BTreeSet<String>,
     consumer: &'a ShareConsumer,
     reporter: Reporter<'a>,
     processes: &'a Processes,
@@ -128,6 +131,7 @@ struct Worker<'a> {
 impl<'a> Worker<'a> {
     fn new(
         args: &'a WorkArgs,
+        topics: &'a BTreeSet<String>,
         reporter: Reporter<'a>,
         processes: &'a Processes,
         kill: &'a CancellationToken,
@@ -136,6 +140,7 @@ impl<'a> Worker<'a> {
         let (started_count, is_stopping, failure) = (0, false, None);
         Self {
             args,
+            topics,
             consumer: reporter.consumer,
             reporter,
             processes,
@@ -158,9 +163,8 @@ impl<'a> Worker<'a> {
             if is_idle && self.record_limit() == 0 {
                 return self.failure.map_or(Ok(()), Err);
             }
-            let new = || {
-                Box::pin(wait_until_empty(self.reporter.admin, self.consumer, self.reporter.queue))
-            };
+            let Reporter { admin, group, .. } = self.reporter;
+            let new = || Box::pin(wait_until_empty(admin, self.consumer, group, self.topics));
             emptied = (is_idle && self.args.until_empty).then(|| emptied.unwrap_or_else(new));
             tokio::select! {
                 polled = self.consumer.poll(Duration::MAX) => match polled {

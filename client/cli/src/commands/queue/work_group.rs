@@ -1,17 +1,16 @@
-//! A worker's share group: where a new one starts, and when it has nothing left.
+//! A worker's share group: which topics it reads, and when it has nothing left.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use synod_client_core::Error;
-use synod_client_core::admin::{Admin, ConfigChange};
+use synod_client_core::admin::Admin;
 use synod_client_core::cluster::{Isolation, OffsetSpec, TopicPartition};
 use synod_client_core::consumer::ShareConsumer;
-use synod_wire::ErrorCode;
-use synod_wire::jobs::Queue;
 use tokio::time::{Instant, sleep};
 
-use super::configure::OFFSET_RESET;
-use crate::terminal::output::{Failure, complain};
+use super::configure::{DEAD_LETTER_TOPIC, own_configs};
+use crate::terminal::output::Failure;
 
 /// How often an idle worker checks whether the queue is empty.
 const IDLE_CHECK: Duration = Duration::from_millis(500);
@@ -19,72 +18,92 @@ const IDLE_CHECK: Duration = Duration::from_millis(500);
 /// A partition whose lag is unknown counts as empty after fetching nothing for this long.
 const UNKNOWN_LAG_WAIT: Duration = Duration::from_secs(10);
 
-/// Kafka's default would skip the jobs that were queued before the first worker started.
-pub(super) async fn start_new_group_at_earliest(
+/// The topics to work on: all of the queue, or only `chosen`. Fails unless the queue exists, since a
+/// new share group would repeat finished jobs, and a plain one would drop those that fail.
+pub(super) async fn topics_to_work_on(
     admin: &Admin,
-    Queue { group, topic }: &Queue,
-) -> Result<(), Failure> {
-    match admin.share_group(group).await {
-        Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => {}
-        Err(Error::Unsupported { .. }) => {
-            return Err(Failure::failed(
-                "the cluster does not support share groups; they need Synod's cluster version 7 \
-                 or Apache Kafka 4.2",
-            ));
+    group: &str,
+    chosen: Option<&str>,
+) -> Result<BTreeSet<String>, Failure> {
+    let topics = match admin.queue_definitions(Some(group)).await?.remove(group) {
+        Some(queue) => queue.job_topics().cloned().collect(),
+        None if is_queue_without_definition(admin, group).await? => {
+            topics_with_offsets(admin, group).await?
         }
-        Err(error) if error.is_retriable() => return Err(error.into()),
-        // Joining reports the errors that matter.
-        Ok(_) | Err(_) => return Ok(()),
-    }
-    if admin.group(group).await.is_ok_and(|it| it.state != "Dead") {
-        return Err(Failure::failed(format!(
-            "group {group} is a consumer group, not a share group"
-        )));
-    }
-    complain(&format!(
-        "warning: group {group} is new, so it also gets the jobs of {topic} that other groups have \
-         finished; `synod queue list` shows the queues"
-    ));
-    let configure = async {
-        let configs = admin.group_configs(group).await?;
-        if configs.iter().any(|it| it.name == OFFSET_RESET && it.is_default) {
-            let change = ConfigChange::Set(OFFSET_RESET.into(), "earliest".into());
-            admin.alter_group_configs(group, &[change], false).await?;
-        }
-        admin.wait_for_group_config(group, OFFSET_RESET).await
+        None => BTreeSet::new(),
     };
-    match configure.await {
-        Err(error) if !error.is_retriable() => complain(&format!(
-            "cannot set {OFFSET_RESET}=earliest, so the new group may skip existing records: {error}"
-        )),
-        result => result?,
+    let create = || {
+        let topic = chosen.map(|topic| format!(" --topic {topic}")).unwrap_or_default();
+        format!("`synod queue create {group}{topic}`")
+    };
+    match chosen {
+        _ if topics.is_empty() => Err(Failure::failed(format!(
+            "queue {group} does not exist; `synod queue list` shows the queues, and {} creates \
+             one, or turns a plain share group into one",
+            create()
+        ))),
+        None => Ok(topics),
+        Some(topic) if topics.contains(topic) => Ok([topic.to_owned()].into()),
+        Some(topic) => Err(Failure::failed(format!(
+            "queue {group} does not read {topic}, but {}; {} adds the topic",
+            Vec::from_iter(topics).join(", "),
+            create()
+        ))),
     }
-    Ok(())
 }
 
-/// Waits until the group has finished every record of the topic.
+/// Apache Kafka has no definitions, nor have the queues of Synod's early releases. Those have a
+/// dead-letter topic by default.
+async fn is_queue_without_definition(admin: &Admin, group: &str) -> Result<bool, Error> {
+    if !admin.has_queue_commands().await? {
+        return Ok(true);
+    }
+    match own_configs(admin, group).await {
+        Err(error) if error.is_retriable() => Err(error),
+        configs => Ok(configs.is_ok_and(|configs| {
+            configs.get(DEAD_LETTER_TOPIC).is_some_and(|topic| !topic.is_empty())
+        })),
+    }
+}
+
+/// `queue create` stores start offsets, so a queue has them before its first worker joins.
+async fn topics_with_offsets(admin: &Admin, group: &str) -> Result<BTreeSet<String>, Failure> {
+    match admin.share_group_offsets(group).await {
+        Err(Error::Unsupported { .. }) => Err(Failure::failed(
+            "the cluster does not support share groups; they need Synod's cluster version 7 or \
+             Apache Kafka 4.2",
+        )),
+        offsets => Ok(offsets?.into_keys().map(|at| at.topic.to_string()).collect()),
+    }
+}
+
+/// Waits until the group has finished every record of these topics.
 pub(super) async fn wait_until_empty(
     admin: &Admin,
     consumer: &ShareConsumer,
-    queue: &Queue,
+    group: &str,
+    topics: &BTreeSet<String>,
 ) -> Result<(), Error> {
     // A group that is being created has no offsets to describe.
-    while consumer.lock_duration().is_none() && admin.share_group(&queue.group).await.is_err() {
+    while consumer.lock_duration().is_none() && admin.share_group(group).await.is_err() {
         sleep(IDLE_CHECK).await;
     }
     let idle_since = Instant::now();
     loop {
         sleep(IDLE_CHECK).await;
         let cluster = admin.cluster();
-        let topic = cluster.topic(&queue.topic, false).await?;
-        let offsets = admin.share_group_offsets(&queue.group).await?;
+        let mut all = Vec::new();
+        for name in topics {
+            let topic = cluster.topic(name, false).await?;
+            all.extend(topic.partitions.iter().map(|it| TopicPartition::new(&**name, it.index)));
+        }
+        let offsets = admin.share_group_offsets(group).await?;
         let lag = |partition: &TopicPartition| offsets.get(partition)?.as_ref().ok()?.lag;
-        let all = topic.partitions.iter().map(|it| TopicPartition::new(&*topic.name, it.index));
-        if all.clone().any(|partition| lag(&partition).is_some_and(|lag| lag > 0)) {
+        if all.iter().any(|partition| lag(partition).is_some_and(|lag| lag > 0)) {
             continue;
         }
         // The lag is unknown until the group has stored a start offset for the partition.
-        let unknown = all.filter(|partition| lag(partition).is_none());
+        let unknown = all.iter().filter(|partition| lag(partition).is_none()).cloned();
         let list = |spec| cluster.list_offsets(unknown.clone(), spec, Isolation::ReadUncommitted);
         let (starts, ends) = (list(OffsetSpec::Beginning).await, list(OffsetSpec::End).await);
         let is_empty = starts.values().zip(ends.values()).all(

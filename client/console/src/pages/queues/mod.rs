@@ -15,7 +15,7 @@ use crate::request::{Request, link};
 use crate::response::{Problem, Response};
 use crate::ui::{self, Cell, Field, Page, Table, Tone};
 
-pub(super) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
 /// The flags that the forms for creating and changing a queue share.
 const CONFIGS: [&str; 4] = ["ordering", "max-deliveries", "lock-duration", "backoff"];
@@ -208,8 +208,7 @@ fn workers(request: &Request, queue: &Queue) -> Markup {
             .chain([partitions, duration_cell(view::milliseconds(it.idle_seconds))])
             .collect()
     });
-    let topic = queue.partitions.first().map_or("TOPIC", |it| &it.topic);
-    let work = CommandLine::new("queue work").arg(topic).option("group", &queue.group);
+    let work = CommandLine::new("queue work").arg(&queue.group);
     let empty = html! {
         p { "Start a share consumer, or run a program for each record:" }
         (ui::command(&format!("{} -- ./job.sh", request.shown(&work))))
