@@ -13,6 +13,7 @@ use std::{env, future};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use synod_server::output::Stream;
+use synod_system::CommandGuard;
 use tokio::process::Command;
 use tokio::signal::unix::{self, SignalKind};
 use tokio::sync::mpsc;
@@ -124,7 +125,9 @@ async fn wait_for_end(words: &[OsString], addresses: &Addresses, stop: &mut Stop
 }
 
 async fn run_command(mut command: Command, stop: &mut Stop) -> io::Result<ExitCode> {
+    let guard = CommandGuard::start()?;
     let mut child = command.spawn()?;
+    guard.watch(child.id());
     let status = loop {
         let signal = tokio::select! {
             status = child.wait() => break status?,
@@ -142,6 +145,7 @@ async fn run_command(mut command: Command, stop: &mut Stop) -> io::Result<ExitCo
             Err(_) => return Ok(exit_code_of(signal.as_raw())),
         }
     };
+    guard.watch([]);
     Ok(match status.signal() {
         Some(signal) => exit_code_of(signal),
         None => ExitCode::from(status.code().map_or(1, |code| code as u8)),

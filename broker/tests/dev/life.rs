@@ -80,6 +80,18 @@ fn sigterm_reaches_the_command() {
 }
 
 #[test]
+fn command_ends_when_the_supervisor_is_killed() {
+    let mut cluster = Dev::start_with(&mut dev(&["--json", "--", "sleep", "600"]));
+    // The command has started, and its guard knows it, before the first action is served.
+    cluster.act("status");
+    let processes = processes_of(&cluster);
+    assert_eq!(processes.len(), 5, "a supervisor, two guards, a broker and the command");
+    signal(cluster.process.id(), Signal::KILL);
+    cluster.process.wait().expect("its end");
+    until(|| !any_runs(&processes));
+}
+
+#[test]
 fn failed_startup_names_its_cause_and_leaves_nothing() {
     let directory = tempfile::tempdir().expect("a directory");
     for (flag, code, reason) in [

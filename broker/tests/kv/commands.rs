@@ -72,7 +72,7 @@ fn commands_tell_results_and_errors() {
         fails synod lock l -- synod lock l --wait 0.1 -- true   # synod: lock l: held by another client
         fails synod lock l -- ./none   # No such file or directory (os error 2)
         synod lease list --json   # []
-        lease=$(synod lease grant 600); synod kv put leased 1 --lease $lease
+        lease=$(synod lease grant 10m); synod kv put leased 1 --lease $lease
         synod lease keep-alive $lease --once   # for 600 s
         synod lease describe $lease   # leased"#;
     transcript(&Site::new(), &start(&[]).0, script);
@@ -111,4 +111,24 @@ fn what_a_command_has_started_ends_when_the_key_of_its_lock_is_deleted() {
     printed(&broker, &["kv", "delete", "--prefix", "l/"]);
     assert_eq!(holder.exit_code(), Some(1));
     assert_eq!(holder.lines.recv_timeout(WAIT_TIMEOUT), Err(mpsc::RecvTimeoutError::Disconnected));
+}
+
+#[test]
+fn command_and_its_children_end_when_the_lock_holder_is_killed() {
+    let (broker, _) = start(&[]);
+    let script = "sh -c 'trap \"\" HUP TERM; echo working; exec sleep 600'; echo done";
+    let holder = Running::start(command(&broker, &["lock", "l", "--", "sh", "-c", script]));
+    assert_eq!(holder.line(), "working");
+    holder.signal(Signal::KILL);
+    assert_eq!(holder.lines.recv_timeout(WAIT_TIMEOUT), Err(mpsc::RecvTimeoutError::Disconnected));
+}
+
+#[test]
+fn background_process_of_a_finished_command_is_left_alone() {
+    let (broker, _) = start(&[]);
+    let script = "exec 3<&0; (read -r line <&3; echo survived) &";
+    let mut holder = Running::start(command(&broker, &["lock", "l", "--", "sh", "-c", script]));
+    assert_eq!(holder.exit_code(), Some(0));
+    drop(holder.child.stdin.take());
+    assert_eq!(holder.line(), "survived");
 }

@@ -7,6 +7,7 @@
 //!
 //! The feature `portable` chooses the second one on Linux too. There the tests check both.
 
+mod guard;
 #[cfg(all(target_os = "linux", any(test, not(feature = "portable"))))]
 mod linux;
 #[cfg(any(test, feature = "portable", not(target_os = "linux")))]
@@ -14,6 +15,7 @@ mod portable;
 #[cfg(test)]
 mod tests;
 
+pub use guard::CommandGuard;
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 pub use linux::{files::*, memory::*, processes::*, sockets::*, timer::*};
 #[cfg(any(feature = "portable", not(target_os = "linux")))]

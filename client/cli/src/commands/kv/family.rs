@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
+use synod_system::CommandGuard;
 use tokio::process::Child;
 use tokio::time::sleep;
 
@@ -15,11 +16,13 @@ const PAUSE: Duration = Duration::from_millis(20);
 pub(super) struct Family {
     /// Those that are known. One whose parent ends stays a member.
     members: Vec<i32>,
+    guard: CommandGuard,
 }
 
 impl Family {
-    pub(super) fn of(command: &Child) -> Family {
-        Family { members: command.id().map(u32::cast_signed).into_iter().collect() }
+    pub(super) fn of(command: &Child, guard: CommandGuard) -> Family {
+        guard.watch(command.id());
+        Family { members: command.id().map(u32::cast_signed).into_iter().collect(), guard }
     }
 
     pub(super) fn signal(&mut self, signal: Signal) {
@@ -35,6 +38,7 @@ impl Family {
         while self.refresh() {
             sleep(PAUSE).await;
         }
+        self.guard.watch([]);
     }
 
     /// Returns whether any runs. If the processes cannot be listed, only the command is known.
@@ -47,6 +51,7 @@ impl Family {
         {
             self.members.push(*child);
         }
+        self.guard.watch(self.members.iter().map(|id| id.cast_unsigned()));
         !self.members.is_empty()
     }
 }

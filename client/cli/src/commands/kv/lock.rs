@@ -34,6 +34,7 @@ The command receives the fencing token in SYNOD_LOCK_TOKEN, the lock's key in
 SYNOD_LOCK_KEY, and a client id for topics with fence.lock in SYNOD_CLIENT_ID.
 synod exits with the command's exit code. If the lock is lost, the command and
 its child processes get SIGTERM, then SIGKILL, and the exit code is 1.
+If synod itself is killed, they get SIGKILL at once.
 
 Examples:
   synod lock backup -- ./backup.sh
@@ -90,13 +91,12 @@ async fn hold(args: &LockArgs, lease: i64, store: &mut Store) -> Result<ExitCode
             () = deleted(&holder, store) => fail("lost: its key was deleted"),
         }
     });
-    let Some(mut child) = begin(args, &holder)? else {
+    let Some((mut child, mut family)) = begin(args, &holder)? else {
         return tokio::select! {
             failure = lost => Err(failure),
             () = stopped => Ok(ExitCode::SUCCESS),
         };
     };
-    let mut family = Family::of(&child);
     let mut status = None;
     let failure = loop {
         tokio::select! {
@@ -174,7 +174,7 @@ async fn acquire(args: &LockArgs, lease: i64, store: &mut Store) -> Result<Leade
 }
 
 /// Tells of the lock, and starts the command if there is one.
-fn begin(args: &LockArgs, holder: &LeaderKey) -> Result<Option<Child>, Failure> {
+fn begin(args: &LockArgs, holder: &LeaderKey) -> Result<Option<(Child, Family)>, Failure> {
     let (key, token) = (String::from_utf8_lossy(&holder.key), holder.rev);
     if args.store.admin.json {
         print(&format!(
@@ -185,11 +185,14 @@ fn begin(args: &LockArgs, holder: &LeaderKey) -> Result<Option<Child>, Failure> 
         print(&format!("{token}\n"))?;
     }
     let Some((program, arguments)) = args.command.split_first() else { return Ok(None) };
+    let guard = stop::command_guard();
     let child = Command::new(program)
         .args(arguments)
         .env("SYNOD_LOCK_KEY", &*key)
         .env("SYNOD_LOCK_TOKEN", token.to_string())
         .env(CLIENT_ID, format!("fence-{token}"))
-        .spawn();
-    child.map(Some).map_err(|it| Failure::failed(format!("cannot run {}: {it}", program.display())))
+        .spawn()
+        .map_err(|error| Failure::failed(format!("cannot run {}: {error}", program.display())))?;
+    let family = Family::of(&child, guard);
+    Ok(Some((child, family)))
 }

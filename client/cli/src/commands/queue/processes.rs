@@ -2,40 +2,23 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::io::Write;
-use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
 
 use rustix::process::{WaitOptions, getpid, wait};
+use synod_system::CommandGuard;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::terminal::output::complain;
-
-/// Each line of its input lists the process groups of the running jobs. The input ends when the
-/// worker does, even after SIGKILL.
-const GUARD: &str = "trap '' HUP INT TERM; last=; while read -r line; do last=$line; done; \
-                     for group in $last; do kill -s KILL -- -$group; done";
+use crate::terminal::stop::command_guard;
 
 pub(super) struct Processes {
     jobs: RefCell<BTreeMap<u32, Option<ExitStatus>>>,
-    /// Process 1 needs none: the kernel kills all others when it ends.
-    guard: Option<Child>,
+    guard: CommandGuard,
 }
 
 impl Processes {
     pub(super) fn new() -> Processes {
-        let start = || {
-            let mut shell = Command::new("/bin/sh");
-            shell.args(["-c", GUARD]).process_group(0);
-            shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()
-        };
-        let guard = (!getpid().is_init()).then(start).transpose().unwrap_or_else(|error| {
-            complain(&format!(
-                "warning: cannot run /bin/sh, so jobs would outlive a killed worker: {error}"
-            ));
-            None
-        });
-        Processes { jobs: RefCell::default(), guard }
+        Processes { jobs: RefCell::default(), guard: command_guard() }
     }
 
     pub(super) fn set_running(&self, id: u32, is_running: bool) {
@@ -45,11 +28,7 @@ impl Processes {
         } else {
             jobs.remove(&id)
         };
-        if let Some(mut input) = self.guard.as_ref().and_then(|it| it.stdin.as_ref()) {
-            let line = Vec::from_iter(jobs.keys().map(u32::to_string)).join(" ") + "\n";
-            // The jobs go on even if the guard was killed.
-            let _ = input.write_all(line.as_bytes());
-        }
+        self.guard.watch(jobs.keys().copied());
     }
 
     /// How a job has ended, if it was reaped together with the orphans.
@@ -73,12 +52,5 @@ impl Processes {
             }
         }
         std::future::pending().await
-    }
-}
-
-impl Drop for Processes {
-    fn drop(&mut self) {
-        // Waiting closes its input first.
-        let _ = self.guard.as_mut().map(Child::wait);
     }
 }
