@@ -47,6 +47,19 @@ pub enum Problem {
         /// What would do.
         expected: String,
     },
+    /// A duration that is a number without a unit.
+    MissingUnit {
+        /// Where it stands.
+        at: Source,
+        /// The setting's key.
+        key: String,
+        /// The number.
+        value: String,
+        /// The name of the likely unit.
+        unit: &'static str,
+        /// The corrected line, variable or flag.
+        line: String,
+    },
     /// A value under `[topic_defaults]` that the topic setting cannot take.
     BadTopicDefault {
         /// Where it stands.
@@ -83,6 +96,11 @@ impl fmt::Display for Problem {
             Problem::BadValue { at, key, value, expected } => {
                 write!(f, "{at}: {key} = {value:?}: expected {expected}")
             }
+            Problem::MissingUnit { at, key, value, unit, line } => write!(
+                f,
+                "{at}: {key} = {value} needs a unit (ms, s, m, h, d or w); if you mean {unit}, \
+                 write: {line}"
+            ),
             Problem::BadTopicDefault { at, reason } => write!(f, "{at}: topic_defaults: {reason}"),
             Problem::KafkaKey { at, key, reason } => write!(f, "{at}: Kafka's {key}: {reason}"),
         }

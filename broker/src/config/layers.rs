@@ -16,7 +16,7 @@ use super::kafka::{self, Entry, Outcome, Status, UNRESOLVED, environment};
 use super::listeners::{self, LISTS, Listeners};
 use super::secrets::redacted;
 use super::settings::{GROUP_DEFAULTS, TOPIC_DEFAULTS};
-use super::{ByteSize, Config, ConfigError, HostPort, Problem, aliases, settings};
+use super::{ByteSize, Config, ConfigError, HostPort, Problem, aliases, missing_unit, settings};
 
 /// Where a setting's value was written.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -160,6 +160,7 @@ pub(super) fn check(outcomes: &[Outcome]) -> Vec<Problem> {
 
 #[derive(Default)]
 struct Merge {
+    file_text: String,
     config: Config,
     listeners: Listeners,
     sources: BTreeMap<String, Source>,
@@ -209,11 +210,12 @@ impl Merge {
         };
         match (setting.set)(&mut self.config, &own_value) {
             Ok(()) => {
-                let warning = setting.unit_warning(value).filter(|_| own_value == value);
-                self.warnings.extend(warning.map(|it| format!("{at}: {key} {it}")));
                 self.sources.insert(setting.key.to_owned(), at);
             }
-            Err(_) => self.bad_value(key, value, (setting.expected)(), at),
+            Err(_) => match missing_unit::problem(setting, key, &own_value, &at, &self.file_text) {
+                Some(problem) => self.problems.push(problem),
+                None => self.bad_value(key, value, (setting.expected)(), at),
+            },
         }
     }
 
@@ -309,6 +311,7 @@ impl Merge {
             path: path.to_owned(),
             line: 1 + text.bytes().take(position).filter(|byte| *byte == b'\n').count(),
         };
+        text.clone_into(&mut self.file_text);
         match DeTable::parse(text) {
             Ok(table) => self.table("", table.get_ref(), &at),
             Err(error) => {

@@ -12,6 +12,7 @@ mod kafka;
 mod layers;
 mod listeners;
 mod memory;
+mod missing_unit;
 mod secrets;
 mod settings;
 mod show;

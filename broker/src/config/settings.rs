@@ -27,17 +27,6 @@ impl Setting {
         env_name(self.key)
     }
 
-    /// A number without a unit means milliseconds. Warns if that is a hundredth of the default.
-    pub(super) fn unit_warning(&self, text: &str) -> Option<String> {
-        let given = Duration::from_millis(text.trim().parse().ok().filter(|ms| *ms > 0)?);
-        let default = (self.show)(&Config::default())?;
-        let default = default.as_str().filter(|it| it.ends_with(['s', 'm', 'h', 'd']))?;
-        (Duration::read(default).ok()? / 100 >= given).then(|| {
-            let seconds = given.as_secs_f64();
-            format!("has no unit, and is taken as {seconds} seconds; the default is {default}")
-        })
-    }
-
     /// Its earlier keys, which are still accepted.
     pub(super) fn aliases(&self) -> impl Iterator<Item = &'static str> {
         ALIASES.iter().filter(|names| names.1 == self.key).map(|names| names.0)
@@ -517,17 +506,3 @@ static OPERATIONS: &[Setting] = &[
     setting!(logging.level, "Minimum level of the log messages written to stderr."),
     setting!(logging.format, "Format of the log, one line per event."),
 ];
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn bare_number_far_below_the_default_duration_gets_a_warning() {
-        let warning = |key, text| super::find(key).expect(key).unit_warning(text);
-        let found = warning("groups.offsets_retention", "86400").expect("a warning");
-        assert!(found.ends_with("is taken as 86.4 seconds; the default is 7d"), "{found}");
-        for text in ["86400ms", "86400000", "0"] {
-            assert_eq!(warning("groups.offsets_retention", text), None, "{text}");
-        }
-        assert_eq!(warning("groups.offsets_partitions", "1"), None);
-    }
-}

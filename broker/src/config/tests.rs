@@ -85,7 +85,7 @@ fn a_file_sets_every_kind_of_value() {
         [limits]
         frame_size = "1MiB"
         in_flight_size = 10_485_760
-        idle_timeout = 1500
+        idle_timeout = "1500ms"
         [logging]
         level = "Debug"
         format = "json"

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{Subcommand, ValueEnum};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use synod_wire::duration::parse_duration;
+use synod_wire::duration::{parse_duration, require_unit};
 
 use crate::local_cluster::proxy::RequestFault;
 
@@ -168,10 +168,10 @@ impl From<RequestKind> for RequestFault {
     }
 }
 
-fn parse_milliseconds(text: &str) -> Result<u64, &'static str> {
-    let duration = parse_duration(text, Duration::from_millis(1));
+fn parse_milliseconds(text: &str) -> Result<u64, String> {
+    let duration = parse_duration(require_unit(text)?, Duration::from_millis(1));
     let milliseconds = duration.and_then(|duration| u64::try_from(duration.as_millis()).ok());
-    milliseconds.ok_or("expected a duration such as 200ms or 2s")
+    milliseconds.ok_or_else(|| "expected a duration such as 200ms or 2s".into())
 }
 
 #[cfg(test)]

@@ -10,10 +10,10 @@
 
 use std::time::Duration;
 
-/// The unit of a bare number in most settings.
+/// One millisecond.
 pub const MILLISECOND: Duration = Duration::from_millis(1);
 
-/// The unit of a bare number in most flags.
+/// One second.
 pub const SECOND: Duration = Duration::from_secs(1);
 
 /// Parses one or more numbers with the units `ms`, `s`, `m` or `min`, `h`, `d` and `w`, or a single
@@ -46,6 +46,25 @@ pub fn parse_duration(text: &str, bare_unit: Duration) -> Option<Duration> {
 pub fn parse_whole(text: &str, unit: Duration) -> Option<u64> {
     let (nanos, unit) = (parse_duration(text, unit)?.as_nanos(), unit.as_nanos());
     nanos.checked_div(unit)?.try_into().ok().filter(|_| nanos.is_multiple_of(unit))
+}
+
+/// Whether the text is a number other than 0 without a unit.
+pub fn lacks_unit(text: &str) -> bool {
+    let is_bare = !text.trim().ends_with(char::is_alphabetic);
+    is_bare && parse_duration(text, SECOND).is_some_and(|duration| !duration.is_zero())
+}
+
+/// Returns the text unless it [lacks a unit](lacks_unit). Only a limit on how long a command waits
+/// goes without this check, because a wrong guess at its unit loses no data and repeats no job.
+///
+/// # Errors
+/// It lacks one. The message suggests units.
+pub fn require_unit(text: &str) -> Result<&str, String> {
+    let number = text.trim();
+    match lacks_unit(number) {
+        true => Err(format!("a duration needs a unit: write {number}ms, {number}s or {number}m")),
+        false => Ok(text),
+    }
 }
 
 fn unit(name: &str) -> Option<Duration> {
@@ -97,6 +116,16 @@ mod tests {
             assert_eq!(parse_whole(text, MILLISECOND), Some(ms), "{text}");
         }
         assert_eq!(parse_whole("90s", 60 * SECOND), None);
+    }
+
+    #[test]
+    fn only_a_number_other_than_zero_lacks_a_unit() {
+        for text in ["300", " 30 ", "0.5", "1_000", "1e3"] {
+            assert!(lacks_unit(text) && require_unit(text).is_err(), "{text}");
+        }
+        for text in ["0", "0.0", "300ms", "1h30m", "PT5M", "", "soon", "-1", "1h30"] {
+            assert_eq!(require_unit(text), Ok(text));
+        }
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::str::FromStr;
 use std::time::Duration;
 
-use synod_wire::duration::{MILLISECOND, parse_whole};
+use synod_wire::duration::{MILLISECOND, lacks_unit, parse_whole};
 use synod_wire::size::parse_size;
 
 /// The text is not a value of the wanted type; the setting's row says what was expected.
@@ -47,9 +47,10 @@ impl fmt::Display for ByteSize {
 const TIME_UNITS: [(&str, u64); 5] =
     [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
 
-/// Parses whole milliseconds, such as `500ms`, `1h30m` or `7d`. A bare number is milliseconds.
+/// Parses whole milliseconds, such as `500ms`, `1h30m` or `7d`. Only 0 needs no unit.
 pub fn parse_duration(text: &str) -> Result<Duration, NotAValue> {
-    parse_whole(text, MILLISECOND).map(Duration::from_millis).ok_or(NotAValue)
+    let ms = parse_whole(text, MILLISECOND).filter(|_| !lacks_unit(text));
+    ms.map(Duration::from_millis).ok_or(NotAValue)
 }
 
 /// The inverse of [`parse_duration`] with the greatest unit that divides the time.
