@@ -51,6 +51,14 @@ struct Connection {
     groups: arc_swap::ArcSwap<Vec<String>>,
     had_unhosted_batch: AtomicBool,
     misdirected_until: Mutex<Option<Instant>>,
+    awaited_offsets: Mutex<Option<AwaitedOffsets>>,
+}
+
+/// The offsets that a client has announced with AddOffsetsToTxn.
+#[derive(Debug)]
+pub(crate) struct AwaitedOffsets {
+    pub(crate) transactional_id: Str,
+    pub(crate) deadline: Instant,
 }
 
 impl Context {
@@ -71,6 +79,7 @@ impl Context {
             groups: Default::default(),
             had_unhosted_batch: AtomicBool::default(),
             misdirected_until: Mutex::default(),
+            awaited_offsets: Mutex::default(),
         });
         Context { connection, api: ApiKey(-1), rights: &[], metered_as: None }
     }
@@ -133,6 +142,11 @@ impl Context {
     /// Until when this client is known to have outdated leaders.
     pub(crate) fn misdirected_until(&self) -> MutexGuard<'_, Option<Instant>> {
         self.connection.misdirected_until.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The latest offsets that this client has announced, if it may hang before it sends them.
+    pub(crate) fn awaited_offsets(&self) -> MutexGuard<'_, Option<AwaitedOffsets>> {
+        self.connection.awaited_offsets.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Ends this client's connection.

@@ -21,7 +21,7 @@ pub(crate) mod schemas;
 mod security;
 mod timeout;
 pub(crate) mod topics;
-mod transactions;
+pub(crate) mod transactions;
 
 use std::ops::RangeInclusive;
 use std::pin::pin;

@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::error::ConnectionError;
 use super::login::{Login, Session, note_login};
 use super::order::RequestOrder;
+use crate::api::transactions::add_offsets_to_txn::are_offsets_missing;
 use crate::api::{self, Answer, ApiError};
 use crate::context::Context;
 use crate::limits::{LOGIN_FRAME_SIZE, PIPELINE_DEPTH, WRITE_BATCH_SIZE};
@@ -145,6 +146,9 @@ impl<'a> Connection<'a> {
             // Finish reading a request that holds memory budget, even if the client is throttled.
             let muted = self.context.muted_until().filter(|_| !self.reader.holds_budget());
             let unmuted = async { sleep_until(muted.unwrap_or_else(Instant::now)).await };
+            let offsets_deadline = self.context.awaited_offsets().as_ref().map(|it| it.deadline);
+            let offsets_due =
+                async { sleep_until(offsets_deadline.unwrap_or_else(Instant::now)).await };
             if end.is_some() {
                 self.delayed = None;
             }
@@ -159,6 +163,14 @@ impl<'a> Connection<'a> {
                     end = Some(Err(ApiError::UnanswerableRefusal.into()));
                 }
                 () = unmuted, if muted.is_some() => self.reader.renew_deadline(),
+                () = offsets_due, if end.is_none() && offsets_deadline.is_some() => {
+                    end = match Box::pin(are_offsets_missing(self.context)).await {
+                        Ok(false) => None,
+                        Ok(true) => Some(Err(ConnectionError::OffsetsMissing)),
+                        // The client may be stuck, and needs a connection to another coordinator.
+                        Err(_) => Some(Ok(())),
+                    };
+                }
                 () = self.order.idle(), if end.is_none() && self.held.is_some() => {
                     if let Some(frame) = self.held.take() {
                         end = self.start(frame).await.err().map(Err);

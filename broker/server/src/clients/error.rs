@@ -22,6 +22,11 @@ pub(super) enum ConnectionError {
         "connection rate limit exceeded (connection_creation_rate or max.connection.creation.rate)"
     )]
     OverQuota,
+    #[error(
+        "librdkafka began to add offsets to a transaction, and did not send them; it continues \
+         when it has reconnected, and no action is needed"
+    )]
+    OffsetsMissing,
     /// The first field is the name of the mechanism.
     #[error("authentication failed")]
     Login(&'static str, Failure),
@@ -49,7 +54,9 @@ impl ConnectionError {
             Self::Dismissed(Dismissed::Crowded) | Self::OverQuota => (&counters.refused, false),
             Self::Api(ApiError::UnanswerableRefusal) => (&counters.refusal_closed, true),
             Self::Frame(NoMemory { .. }) => (&counters.refused, true),
-            Self::Frame(SlowFrame | Stalled) => (&counters.stalled_closed, true),
+            Self::Frame(SlowFrame | Stalled) | Self::OffsetsMissing => {
+                (&counters.stalled_closed, true)
+            }
             Self::Frame(_) | Self::Api(_) => (&counters.invalid_closed, true),
         };
         counter.add(1);

@@ -22,7 +22,7 @@ use super::record::TransactionRecord;
 use super::request::{End, Ended, Next, TransactionRequest};
 use super::rules::{self, Step};
 use super::state::{Outcome, Phase, Producer, Transaction, TransactionsState};
-use crate::groups::TopicPartition;
+use crate::groups::{OFFSETS_TOPIC, TopicPartition};
 
 /// How long whoever begins too early waits for the last transaction to be over.
 pub(super) const EARLY_MS: u64 = 1000;
@@ -84,6 +84,8 @@ pub struct Coordinator {
     unopened: BTreeMap<Str, (Producer, BTreeSet<TopicPartition>)>,
     /// Open transactions that an earlier coordinator began.
     inherited: BTreeSet<Str>,
+    /// Transactions that have added a group, whose coordinator has not verified them since.
+    awaiting_offsets: BTreeSet<Str>,
 }
 
 impl Service for Coordinator {
@@ -136,6 +138,7 @@ impl Service for Coordinator {
                     assert!(!self.ended.contains_key(id), "an unfinished transaction stays");
                     self.connections.remove(id);
                     self.unopened.remove(id);
+                    self.awaiting_offsets.remove(id);
                 }
                 TransactionRecord::Unknown => {}
             }
@@ -239,6 +242,7 @@ impl Coordinator {
             connections: BTreeMap::new(),
             unopened: BTreeMap::new(),
             inherited: BTreeSet::new(),
+            awaiting_offsets: BTreeSet::new(),
         }
     }
 
@@ -277,6 +281,9 @@ impl Coordinator {
             }
             TransactionRequest::Add(id, who, partitions, connection, reply) => {
                 self.note_connection(&id, connection, false);
+                if has_offsets(&partitions) && self.log.state().get(&id).is_some() {
+                    self.awaiting_offsets.insert(id.clone());
+                }
                 match self.ended.contains_key(&id) {
                     true => self.unopened.insert(id.clone(), (who, partitions.clone())),
                     false => self.unopened.remove(&id),
@@ -288,6 +295,9 @@ impl Coordinator {
                 });
             }
             TransactionRequest::Verify(id, who, partitions, reply) => {
+                if has_offsets(&partitions) {
+                    self.awaiting_offsets.remove(&id);
+                }
                 // No earlier transaction can end any more once this one is open.
                 let last_marker = self.last_marker();
                 self.decide(id, reply, move |known| {
@@ -314,6 +324,9 @@ impl Coordinator {
                 self.log.read(|outcome| {
                     reply.send(outcome.map(|()| transaction).map_err(TransactionError::from));
                 });
+            }
+            TransactionRequest::AwaitsOffsets(id, reply) => {
+                reply.send(Ok(self.awaiting_offsets.contains(&id)));
             }
             TransactionRequest::List(reply) => reply.send(Ok(self.log.state().clone())),
         }
@@ -387,6 +400,7 @@ impl Coordinator {
         } else {
             self.open.remove(id);
             self.inherited.remove(id);
+            self.awaiting_offsets.remove(id);
         }
         let Phase::Prepared(outcome) = transaction.phase else {
             self.ended.remove(id);
@@ -447,4 +461,8 @@ impl Coordinator {
         let now_ms = self.now.wall_ms;
         self.decide(id, Reply::new(drop), move |known| rules::complete(known, who, now_ms));
     }
+}
+
+fn has_offsets(partitions: &BTreeSet<TopicPartition>) -> bool {
+    partitions.iter().any(|partition| &*partition.topic == OFFSETS_TOPIC)
 }

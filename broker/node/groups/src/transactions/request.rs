@@ -31,6 +31,8 @@ pub enum TransactionRequest {
     Marked(Str, u64, BTreeSet<TopicPartition>),
     /// How the transaction stands; `None` for an id that is not known.
     Describe(Str, Answer<Option<Arc<Transaction>>>),
+    /// Whether the open transaction has added a group, and its producer has sent no offsets since.
+    AwaitsOffsets(Str, Answer<bool>),
     /// All transactions that are coordinated here.
     List(Answer<TransactionsState>),
 }
@@ -46,6 +48,7 @@ impl Request for TransactionRequest {
             // Whoever coordinates next has it marked again.
             Self::Marked(..) => {}
             Self::Describe(_, reply) => reply.send(Err(error)),
+            Self::AwaitsOffsets(_, reply) => reply.send(Err(error)),
             Self::List(reply) => reply.send(Err(error)),
         }
     }

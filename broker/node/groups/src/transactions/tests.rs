@@ -3,6 +3,7 @@
 //!
 //! `SYNOD_SEEDS=n` runs `n` schedules, and `SYNOD_SEED=n` runs only seed `n`.
 
+mod awaited_offsets;
 mod late;
 mod limits;
 

@@ -1,6 +1,6 @@
 //! Routes a request to a transaction coordinator, on this broker or another.
 
-pub(super) mod add_offsets_to_txn;
+pub(crate) mod add_offsets_to_txn;
 pub(super) mod add_partitions_to_txn;
 pub(super) mod describe_producers;
 pub(super) mod describe_transactions;
