@@ -34,6 +34,7 @@ mod racks;
 mod real_text;
 mod reassignment;
 mod release;
+mod restarts;
 mod rewritten;
 mod secured;
 mod share_groups;

@@ -408,7 +408,7 @@ mod tests {
         world.tell(1, &[]);
         assert_eq!(world.in_sync(), [1, 2, 3]);
         let (broker, incarnation) = (BrokerId(1), IncarnationId([1; 16]));
-        world.decide(Record::BrokerLost { broker, incarnation });
+        world.decide(Record::BrokerLost { broker, incarnation, is_stopping: false });
         assert_eq!(world.in_sync(), [0; 0], "without a leader nobody knows");
         let (topic, partition, leader, round) = (TOPIC, 0, BrokerId(3), 2);
         let replicas = [1, 2, 3].map(BrokerId).to_vec();

@@ -123,7 +123,7 @@ fn comings_and_goings(
         let (broker, incarnation) = (known.id, known.incarnation);
         let steady_ticks = connectivity.steady_ticks(broker);
         if !known.lost && connectivity.is_gone(known) {
-            records.push(MetadataRecord::BrokerLost { broker, incarnation });
+            records.push(MetadataRecord::BrokerLost { broker, incarnation, is_stopping: false });
         } else if known.lost
             && connectivity.is_up(known)
             && pacing.may_return(broker, incarnation, steady_ticks)

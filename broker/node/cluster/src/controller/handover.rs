@@ -59,7 +59,7 @@ pub fn shut_down(
     };
     let mut records = relieve(image, broker, connectivity);
     if !known.lost {
-        records.push(MetadataRecord::BrokerLost { broker, incarnation });
+        records.push(MetadataRecord::BrokerLost { broker, incarnation, is_stopping: true });
     }
     (records, Ok(()))
 }

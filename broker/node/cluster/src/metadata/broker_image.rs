@@ -26,6 +26,9 @@ pub struct BrokerImage {
     pub start: u64,
     /// The controller hears nothing from it.
     pub lost: bool,
+    /// It is lost because of a controlled shutdown.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_stopping: bool,
     /// Offset of the metadata record that registered this incarnation or brought it back.
     pub since: u64,
     /// Which records it understands: see [`LEVEL`](super::record::LEVEL).

@@ -369,6 +369,7 @@ impl MetadataImage {
                     rack: rack.as_deref().map(Into::into),
                     start: *start,
                     lost: false,
+                    is_stopping: false,
                     since: self.end,
                     level: *level,
                 };
@@ -387,11 +388,11 @@ impl MetadataImage {
             | MetadataRecord::CompactionDone { topic, partition, .. } => {
                 self.change_partition(*topic, *partition, record)?;
             }
-            MetadataRecord::BrokerLost { broker, incarnation } => {
-                self.set_lost(*broker, *incarnation, true)?;
+            MetadataRecord::BrokerLost { broker, incarnation, is_stopping } => {
+                self.set_lost(*broker, *incarnation, true, *is_stopping)?;
             }
             MetadataRecord::BrokerReturned { broker, incarnation } => {
-                self.set_lost(*broker, *incarnation, false)?;
+                self.set_lost(*broker, *incarnation, false, false)?;
             }
             MetadataRecord::TopicDeleted { topic } => self.delete_topic(*topic)?,
             TopicSoftDeleted { topic, time_ms } => self.set_deleted(*topic, Some(*time_ms))?,

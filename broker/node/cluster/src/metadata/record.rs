@@ -137,6 +137,9 @@ pub enum MetadataRecord {
         broker: BrokerId,
         /// Which of its incarnations; a later one is not meant.
         incarnation: IncarnationId,
+        /// It has asked for this itself, in a controlled shutdown.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_stopping: bool,
     },
     /// A lost broker is heard from again, in the same incarnation.
     BrokerReturned {

@@ -1,7 +1,5 @@
 //! Lost brokers and leaders, as clients see them.
 
-use std::time::Instant;
-
 use synod_node::controller::request::ShutDown;
 use synod_wire::ErrorCode;
 use synod_wire::messages::create_topics::{
@@ -14,7 +12,6 @@ use synod_wire::messages::metadata::MetadataRequest;
 use super::*;
 use crate::api::cluster::{describe_cluster, elect_leaders};
 use crate::api::topics::{create_topics, metadata};
-use crate::limits::ABSENCE_TOLD;
 
 fn quiet() -> Config {
     Config { auto_create_topics: false, ..Config::default() }
@@ -55,7 +52,7 @@ async fn lose_broker_2(context: &Context) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn lost_broker_leads_no_partition_and_stays_listed_briefly_for_librdkafka() {
+async fn stopped_broker_leads_no_partition_and_is_not_listed_for_any_client() {
     with_broker(quiet(), async |context| {
         two_brokers(context).await;
         let ask = async || {
@@ -71,9 +68,6 @@ async fn lost_broker_leads_no_partition_and_stays_listed_briefly_for_librdkafka(
         lose_broker_2(context).await;
         assert_eq!(ask().await.brokers.len(), 1);
         context.note_software("confluent-kafka-python", "2.14.0-2.14.0");
-        let after = ask().await;
-        assert_eq!((after.brokers.len(), after.controller_id), (2, 1), "its successors are news");
-        context.broker().absences().look(&context.image(), Instant::now() - ABSENCE_TOLD);
         let after = ask().await;
         let ids: Vec<_> = after.brokers.iter().map(|it| it.node_id).collect();
         assert_eq!((ids, after.controller_id), (vec![1], 1));

@@ -359,7 +359,11 @@ fn low_disk_keeps_its_pinned_partitions_if_others_free_enough() {
 fn with_abandoned_broker() -> Cluster {
     let mut cluster = Cluster::of(4, 0, 1000);
     let broker = BrokerId(1);
-    cluster.take(MetadataRecord::BrokerLost { broker, incarnation: IncarnationId([1; 16]) });
+    cluster.take(MetadataRecord::BrokerLost {
+        broker,
+        incarnation: IncarnationId([1; 16]),
+        is_stopping: false,
+    });
     cluster.survey.abandoned.insert(broker);
     cluster
 }

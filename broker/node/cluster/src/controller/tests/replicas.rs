@@ -109,7 +109,7 @@ fn toggle(net: &mut Net, id: u32) {
     let (broker, incarnation) = (known.id, known.incarnation);
     net.cluster.take(vec![match known.lost {
         true => MetadataRecord::BrokerReturned { broker, incarnation },
-        false => MetadataRecord::BrokerLost { broker, incarnation },
+        false => MetadataRecord::BrokerLost { broker, incarnation, is_stopping: false },
     }]);
     look(net);
 }

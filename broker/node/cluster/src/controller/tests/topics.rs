@@ -283,7 +283,11 @@ fn partition_count_can_grow_but_not_shrink() {
 fn new_partitions_are_led_by_live_brokers() {
     let mut cluster = Cluster::of(3);
     let incarnation = IncarnationId([1; 16]);
-    cluster.take(vec![MetadataRecord::BrokerLost { broker: BrokerId(2), incarnation }]);
+    cluster.take(vec![MetadataRecord::BrokerLost {
+        broker: BrokerId(2),
+        incarnation,
+        is_stopping: false,
+    }]);
     let topic = NewTopic { replication_factor: Some(3), ..cluster.topic("t") };
     let created = cluster.create(vec![topic]).remove(0).unwrap();
     assert_ne!(created.partitions[0].leader, BrokerId(2));

@@ -14,7 +14,17 @@ fn id(broker: u32) -> BrokerId {
 fn image(broker: u32, incarnation: IncarnationId) -> BrokerImage {
     let endpoints = Arc::new([]);
     let (id, rack, start, lost) = (id(broker), None, 1, false);
-    BrokerImage { id, incarnation, endpoints, rack, start, lost, since: 0, level: 0 }
+    BrokerImage {
+        id,
+        incarnation,
+        endpoints,
+        rack,
+        start,
+        lost,
+        is_stopping: false,
+        since: 0,
+        level: 0,
+    }
 }
 
 fn report(start: u64, incarnation: IncarnationId, hears: &[u32]) -> Report {

@@ -109,6 +109,7 @@ impl MetadataImage {
         id: BrokerId,
         incarnation: IncarnationId,
         lost: bool,
+        is_stopping: bool,
     ) -> Applied {
         let known = self.brokers.get(&id).ok_or("no such broker")?;
         ensure(
@@ -118,6 +119,7 @@ impl MetadataImage {
         ensure(known.lost != lost, "the broker is already in that liveness state")?;
         if let Some(broker) = Arc::make_mut(&mut self.brokers).get_mut(&id) {
             broker.lost = lost;
+            broker.is_stopping = is_stopping;
             broker.since = self.end;
         }
         Ok(())

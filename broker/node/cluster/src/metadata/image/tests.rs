@@ -65,7 +65,7 @@ fn records_that_contradict_the_image_are_rejected() {
         assigned(0, MAX_ROUND + 1, &[1]),
         assigned(0, 2, &[2]),
         assigned(0, 2, &[]),
-        MetadataRecord::BrokerLost { broker: ONE, incarnation: INCARNATION },
+        MetadataRecord::BrokerLost { broker: ONE, incarnation: INCARNATION, is_stopping: false },
         MetadataRecord::BrokerReturned { broker: ONE, incarnation: INCARNATION },
         MetadataRecord::TopicDeleted { topic: ABSENT },
         config(ConfigScope::Topic(ABSENT)),
@@ -100,7 +100,8 @@ fn a_broker_is_lost_and_returns_in_one_incarnation_and_a_new_incarnation_is_not_
         start: 1,
         level: 0,
     };
-    let lost = |incarnation| MetadataRecord::BrokerLost { broker: ONE, incarnation };
+    let lost =
+        |incarnation| MetadataRecord::BrokerLost { broker: ONE, incarnation, is_stopping: false };
     let returned = |incarnation| MetadataRecord::BrokerReturned { broker: ONE, incarnation };
     let steps = [
         (registered(INCARNATION), Ok(true)),
