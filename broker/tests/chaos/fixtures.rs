@@ -1,7 +1,7 @@
 //! Today's brokers start on data directories that released versions wrote.
 //!
-//! `broker/tests/fixtures/write` shows the data written with the fourth release. The third got the
-//! same without the features of cluster version 8, and the second also without those of 6 and 7.
+//! `broker/tests/fixtures/write` shows the data written with the fifth release. Each earlier one
+//! got the same without the features of the later cluster versions.
 
 use std::fs;
 use std::path::Path;
@@ -95,6 +95,16 @@ async fn the_fourth_releases_data_is_complete_after_a_kill() {
     check_fourth_release("5e79b63-killed").await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_fifth_releases_data_is_complete_after_a_clean_stop() {
+    check_fifth_release("a290637d").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_fifth_releases_data_is_complete_after_a_kill() {
+    check_fifth_release("a290637d-killed").await;
+}
+
 async fn check_second_release(name: &str) {
     let directory = tempfile::tempdir().expect("a temporary directory");
     check_kv_store(&start_and_check(directory.path(), name, &[]).await, 2);
@@ -113,10 +123,28 @@ async fn check_third_release(name: &str) {
 
 async fn check_fourth_release(name: &str) {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let store = directory.path().join("brokers/store");
+    check_up_to_version_8(directory.path(), name).await;
+}
+
+async fn check_fifth_release(name: &str) {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let cluster = check_up_to_version_8(directory.path(), name).await;
+    cluster.refused("topic trim ledger --offset end", "POLICY_VIOLATION");
+    assert_eq!(cluster.read("ledger"), "entry\n");
+    assert_eq!(cluster.read("notes --decode"), "\"valid\"\n");
+    assert!(!cluster.write("notes", "no schema"));
+    assert_eq!(cluster.read("dlq.mail"), "65\n");
+    let (_, jobs, errors) = cluster.attempt("queue work mail --until-empty -- cat");
+    assert_eq!(jobs, "waiting", "{errors}");
+}
+
+/// Also raises the cluster version.
+async fn check_up_to_version_8(directory: &Path, name: &str) -> TestCluster {
+    let store = directory.join("brokers/store");
     let store = format!("--set=object_store.url=file://{}", store.display());
-    let mut cluster = start_and_check(directory.path(), name, &[&store]).await;
-    check_versions_6_and_7(&mut cluster, directory.path());
+    let args = [&store, "--registry-listen=127.0.0.1:0"];
+    let mut cluster = start_and_check(directory, name, &args).await;
+    check_versions_6_and_7(&mut cluster, directory);
 
     cluster.refused("topic delete guarded --yes", "deletion.protection");
     let guarded = cluster.ask("topic describe guarded");
@@ -128,6 +156,7 @@ async fn check_fourth_release(name: &str) {
     cluster.run("backup restore monday --topic numbers --as monday");
     let numbers = cluster.read("numbers");
     cluster.until("the backup is restored", |cluster| cluster.read("monday") == numbers);
+    cluster
 }
 
 fn check_versions_6_and_7(cluster: &mut TestCluster, directory: &Path) {

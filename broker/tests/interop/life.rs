@@ -16,7 +16,7 @@ use super::tools::{run_on, step};
 use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 
 /// The last commit of the version before this one.
-const PREVIOUS: &str = "5e79b63";
+const PREVIOUS: &str = "a290637d";
 
 const FEATURES: &str = "org.apache.kafka.tools.FeatureCommand";
 const QUORUM: &str = "org.apache.kafka.tools.MetadataQuorumCommand";
