@@ -7,3 +7,4 @@ pub(crate) mod losses;
 pub(crate) mod retention;
 pub(crate) mod sizes;
 pub(crate) mod survey;
+pub(crate) mod topic_settings;

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use synod_client_core::admin::ConfigChange;
 use synod_wire::messages::describe_configs::DescribeConfigsResourceResult as Described;
 
+use crate::inspection::topic_settings::DEFAULT_AGE_MS;
+
 /// The names that give a setting its value, from the highest precedence to the lowest, each with
 /// the factor of its unit. The first is the topic's own.
 type Names = &'static [(&'static str, i64)];
@@ -19,9 +21,6 @@ const SIZE: Names = &[("retention.bytes", 1), ("log.retention.bytes", 1)];
 const POLICY: Names = &[("cleanup.policy", 1), ("log.cleanup.policy", 1)];
 const TIERING: Names = &[("remote.storage.enable", 1)];
 pub(super) const SETTINGS: [Names; 4] = [AGE, SIZE, POLICY, TIERING];
-
-/// DescribeConfigs leaves the built-in value of `retention.ms` out of its synonyms.
-const DEFAULT_AGE_MS: i64 = 7 * 86_400_000;
 
 /// Where a change is made, as the source in DescribeConfigs. A lower number takes precedence.
 #[derive(Clone, Copy)]

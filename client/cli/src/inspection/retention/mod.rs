@@ -14,10 +14,10 @@ use serde::Serialize;
 use synod_client_core::Error;
 use synod_client_core::admin::{Admin, ConfigChange};
 use synod_client_core::cluster::{Isolation, OffsetSpec, Topic, TopicPartition};
-use synod_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use tokio::time::timeout;
 
 use super::sizes::TotalSizes;
+use super::topic_settings;
 use crate::terminal::amounts::bytes;
 use crate::terminal::output::{Failure, complain};
 use crate::terminal::prompt;
@@ -26,12 +26,6 @@ use limits::{Limits, SETTINGS, affects_limits, current, lowered};
 
 /// Longest time by which the estimate delays a change, which may be needed to free a full disk.
 const TIMEOUT: Duration = Duration::from_secs(8);
-
-/// Most topics in one DescribeConfigs request.
-const DESCRIBED_AT_ONCE: usize = 500;
-
-/// The resource type of a topic in that request.
-const TOPIC: i8 = 2;
 
 /// Requests the first offset on the disk.
 const EARLIEST_LOCAL: OffsetSpec = OffsetSpec::Timestamp(-4);
@@ -146,24 +140,15 @@ async fn lowered_limits(
     changes: &Changes<'_>,
 ) -> Result<BTreeMap<String, Limits>, Error> {
     let mut found = BTreeMap::new();
-    let resources = Vec::from_iter(changes.keys().map(|name| DescribeConfigsResource {
-        resource_type: TOPIC,
-        resource_name: (*name).into(),
-        configuration_keys: Some(SETTINGS.map(|names| names[0].0.into()).into()),
-    }));
-    for resources in resources.chunks(DESCRIBED_AT_ONCE) {
-        let resources = resources.to_vec();
-        let request =
-            DescribeConfigsRequest { resources, include_synonyms: true, ..Default::default() };
-        for result in admin.cluster().ask_any(&request).await?.results {
-            let name = &*result.resource_name;
-            Error::check(result.error_code, || format!("topic {name}"), None)?;
-            let limits = match level {
-                Some(level) => changes.get(name).and_then(|it| lowered(&result.configs, level, it)),
-                None => current(&result.configs),
-            };
-            found.extend(limits.map(|limits| (name.to_owned(), limits)));
-        }
+    let settings = SETTINGS.map(|names| names[0].0);
+    for result in topic_settings::describe(admin, changes.keys().copied(), &settings).await? {
+        let name = &*result.resource_name;
+        Error::check(result.error_code, || format!("topic {name}"), None)?;
+        let limits = match level {
+            Some(level) => changes.get(name).and_then(|it| lowered(&result.configs, level, it)),
+            None => current(&result.configs),
+        };
+        found.extend(limits.map(|limits| (name.to_owned(), limits)));
     }
     Ok(found)
 }

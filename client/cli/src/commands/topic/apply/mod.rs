@@ -4,10 +4,11 @@ pub(crate) mod file;
 pub(crate) mod plan;
 pub(crate) mod values;
 
+use std::collections::BTreeMap;
 use std::io::{self, Read};
 
 use file::WantedTopic;
-use plan::{Action, Step};
+use plan::{Action, Step, omitted_retention};
 use serde::Serialize;
 use synod_client_core::Error;
 use synod_client_core::admin::{Admin, ConfigResource};
@@ -16,6 +17,7 @@ use synod_security::encoding::text_of_file;
 use super::args::ApplyArgs;
 use crate::commands::queue::needs;
 use crate::inspection::retention::Preview;
+use crate::inspection::topic_settings;
 use crate::reassignment::assignment;
 use crate::terminal::output::{Failure, all_well, complain, print, warn};
 use crate::terminal::progress::Progress;
@@ -106,7 +108,13 @@ pub(crate) async fn plan(admin: &Admin, wanted: &[WantedTopic]) -> Result<Vec<St
                 let is_needed =
                     |name: &str| needs.get(&wanted.name).is_some_and(|it| it.contains(name));
                 configs.retain(|it| wanted.configs.contains_key(&it.name) || !is_needed(&it.name));
-                Step::change(wanted, topic, &configs)
+                let omitted = Vec::from_iter(omitted_retention(wanted, &configs).map(|it| it.0));
+                let defaults = if omitted.is_empty() {
+                    BTreeMap::new()
+                } else {
+                    topic_settings::defaults(admin, &wanted.name, &omitted).await?
+                };
+                Step::change(wanted, topic, &configs, &defaults)
             }
         });
     }

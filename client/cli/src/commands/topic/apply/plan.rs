@@ -6,7 +6,7 @@ use std::fmt;
 use serde::Serialize;
 use synod_client_core::admin::{ConfigChange, ConfigEntry, ConfigSource, NewTopic};
 use synod_client_core::cluster::Topic;
-use synod_wire::protection::{is_protection, survives_omission};
+use synod_wire::protection::{can_lose_records, is_protection, survives_omission};
 
 use super::file::WantedTopic;
 use super::values::is_same_value;
@@ -44,7 +44,7 @@ pub(crate) struct Step {
     /// Replicas of a new topic, if the file says.
     pub(crate) replicas: Option<i16>,
     pub(crate) settings: Vec<SettingStep>,
-    /// The settings that the file omits, and that stay because the topic is protected.
+    /// The settings that the file omits, and that stay because they protect records.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) kept: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -74,12 +74,18 @@ impl Step {
         }
     }
 
-    /// The plan for a topic that exists, with all its settings.
-    pub(crate) fn change(wanted: &WantedTopic, found: &Topic, configs: &[ConfigEntry]) -> Self {
+    /// The plan for a topic that exists, with all its settings and the defaults of its
+    /// [`omitted_retention`].
+    pub(crate) fn change(
+        wanted: &WantedTopic,
+        found: &Topic,
+        configs: &[ConfigEntry],
+        defaults: &BTreeMap<String, String>,
+    ) -> Self {
         let count = found.partitions.len();
         let more = wanted.partitions.filter(|&wanted| usize::try_from(wanted) != Ok(count));
-        let kept = kept_settings(wanted, configs);
-        let error = impossible(wanted, found).or_else(|| unsafe_lift(wanted, &kept));
+        let kept = kept_settings(wanted, configs, defaults);
+        let error = impossible(wanted, found);
         let mut settings = setting_steps(wanted, configs);
         settings.retain(|it| !kept.contains_key(&it.name));
         let action = match (&error, more, settings.is_empty()) {
@@ -142,32 +148,35 @@ fn impossible(wanted: &WantedTopic, found: &Topic) -> Option<String> {
     ))
 }
 
-fn has_protection(settings: &BTreeMap<String, String>) -> bool {
-    settings.iter().any(|(name, value)| is_protection(name, value))
+/// The topic's own settings that the file omits, and that decide which records it keeps.
+pub(crate) fn omitted_retention<'a>(
+    wanted: &WantedTopic,
+    configs: &'a [ConfigEntry],
+) -> impl Iterator<Item = (&'a str, &'a str)> {
+    own_settings(configs).filter(|(name, value)| {
+        survives_omission(name, value) && !wanted.configs.contains_key(*name)
+    })
 }
 
-fn kept_settings(wanted: &WantedTopic, configs: &[ConfigEntry]) -> BTreeMap<String, String> {
-    let own = configs.iter().filter(|it| it.source == ConfigSource::Topic);
-    let mut own =
-        BTreeMap::from_iter(own.filter_map(|it| Some((it.name.clone(), it.value.clone()?))));
-    let is_protected = has_protection(&own) || has_protection(&wanted.configs);
-    own.retain(|name, value| {
-        is_protected && survives_omission(name, value) && !wanted.configs.contains_key(name)
+fn own_settings(configs: &[ConfigEntry]) -> impl Iterator<Item = (&str, &str)> {
+    let own = configs.iter().filter(|entry| entry.source == ConfigSource::Topic);
+    own.filter_map(|entry| Some((entry.name.as_str(), entry.value.as_deref()?)))
+}
+
+/// An omission never deletes records, and changes no retention of a protected topic.
+fn kept_settings(
+    wanted: &WantedTopic,
+    configs: &[ConfigEntry],
+    defaults: &BTreeMap<String, String>,
+) -> BTreeMap<String, String> {
+    let declared = wanted.configs.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    let is_protected =
+        own_settings(configs).chain(declared).any(|(name, value)| is_protection(name, value));
+    let kept = omitted_retention(wanted, configs).filter(|(name, value)| {
+        is_protected
+            || defaults.get(*name).is_none_or(|default| can_lose_records(name, value, default))
     });
-    own
-}
-
-/// Once the last protection is lifted, the next run would reset the settings that this one keeps.
-fn unsafe_lift(wanted: &WantedTopic, kept: &BTreeMap<String, String>) -> Option<String> {
-    if kept.is_empty() || has_protection(kept) || has_protection(&wanted.configs) {
-        return None;
-    }
-    let omitted = Vec::from_iter(kept.iter().map(|(name, value)| format!("{name}={value}")));
-    Some(format!(
-        "topic {}: a file that lifts the protection must declare the retention; add {}",
-        wanted.name,
-        omitted.join(", ")
-    ))
+    kept.map(|(name, value)| (name.into(), value.into())).collect()
 }
 
 fn setting_steps(wanted: &WantedTopic, configs: &[ConfigEntry]) -> Vec<SettingStep> {
@@ -223,7 +232,7 @@ impl fmt::Display for Step {
             }
         }
         for (name, value) in &self.kept {
-            writeln!(f, "    = {name} {value} (not in the file; a protected topic keeps it)")?;
+            writeln!(f, "    = {name} {value} (not in the file; kept, so that no record is lost)")?;
         }
         Ok(())
     }
@@ -235,6 +244,11 @@ mod tests {
     use synod_wire::{ErrorCode, Uuid};
 
     use super::*;
+
+    fn change(wanted: &WantedTopic, found: &Topic, configs: &[ConfigEntry]) -> Step {
+        let defaults = BTreeMap::from([("retention.ms".into(), "604800000".into())]);
+        Step::change(wanted, found, configs, &defaults)
+    }
 
     fn found(partitions: i32, replicas: i32) -> Topic {
         let partition = |index| Partition {
@@ -286,12 +300,12 @@ mod tests {
         ];
         // A default that is written down is set, so that it stays when the default changes.
         let wanted_topic = wanted(Some(6), &[("a", "1"), ("b", "5"), ("c", "3")]);
-        let step = Step::change(&wanted_topic, &found(3, 1), &configs);
+        let step = change(&wanted_topic, &found(3, 1), &configs);
         assert_eq!(step.action, Action::Change);
         let expected = "~ topic t\n    ~ partitions 3 -> 6\n    ~ b 2 -> 5\n    + c 3\n    - d 4\n";
         assert_eq!(step.to_string(), expected);
         assert_eq!(step.config_changes().len(), 3);
-        let same = Step::change(&wanted(Some(3), &[("a", "1")]), &found(3, 1), &configs[..1]);
+        let same = change(&wanted(Some(3), &[("a", "1")]), &found(3, 1), &configs[..1]);
         assert_eq!((same.action, same.to_string().as_str()), (Action::Keep, "= topic t\n"));
     }
 
@@ -302,13 +316,13 @@ mod tests {
             ("true", &[][..], Action::Change, "segment.ms"),
             ("true", &[("segment.ms", "9")], Action::Keep, ""),
             ("false", &[(key, "TRUE")], Action::Change, "segment.ms"),
-            ("false", &[], Action::Change, "deletion.protection retention.ms segment.ms"),
-            ("true", &[(key, "false")], Action::Refuse, "segment.ms"),
+            ("false", &[], Action::Change, "deletion.protection segment.ms"),
+            ("true", &[(key, "false")], Action::Change, "segment.ms"),
             ("true", &[(key, "false"), ("retention.ms", "1")], Action::Change, "segment.ms"),
         ] {
             let own = [(key, protection), ("retention.ms", "-1"), ("segment.ms", "9")];
             let own = own.map(|(name, value)| set(name, value, ConfigSource::Topic));
-            let step = Step::change(&wanted(None, file), &found(1, 1), &own);
+            let step = change(&wanted(None, file), &found(1, 1), &own);
             let unset = step.settings.iter().filter(|it| it.to.is_none()).map(|it| &*it.name);
             assert_eq!(Vec::from_iter(unset).join(" "), reset, "{step}");
             assert_eq!(step.action, action, "{step}");
@@ -316,15 +330,37 @@ mod tests {
     }
 
     #[test]
+    fn omission_resets_a_retention_only_if_the_default_keeps_every_record() {
+        for (name, own, default, is_kept) in [
+            ("retention.ms", "-1", Some("604800000"), true),
+            ("retention.ms", "2000", Some("1000"), true),
+            ("retention.ms", "1000", Some("2000"), false),
+            ("retention.ms", "1000", Some("-1"), false),
+            ("retention.ms", "1000", None, true),
+            ("retention.bytes", "-1", Some("1000"), true),
+            ("cleanup.policy", "compact", Some("delete"), true),
+            ("cleanup.policy", "compact,delete", Some("delete"), false),
+            ("remote.storage.enable", "true", Some(""), true),
+            ("schedule.target", "due", Some(""), true),
+        ] {
+            let configs = [set(name, own, ConfigSource::Topic)];
+            let defaults = BTreeMap::from_iter(default.map(|value| (name.into(), value.into())));
+            let step = Step::change(&wanted(Some(2), &[]), &found(1, 1), &configs, &defaults);
+            assert_eq!(step.kept.contains_key(name), is_kept, "{step}");
+            assert_eq!(step.settings.is_empty(), is_kept, "{step}");
+        }
+    }
+
+    #[test]
     fn impossible_changes_are_rejected() {
-        let fewer = Step::change(&wanted(Some(2), &[]), &found(3, 1), &[]);
+        let fewer = change(&wanted(Some(2), &[]), &found(3, 1), &[]);
         assert_eq!(fewer.action, Action::Refuse);
         assert!(fewer.to_string().contains("cannot reduce the number of partitions"), "{fewer}");
         let mut more_replicas = wanted(None, &[]);
         more_replicas.replicas = Some(3);
-        let step = Step::change(&more_replicas, &found(3, 1), &[]);
+        let step = change(&more_replicas, &found(3, 1), &[]);
         assert_eq!(step.action, Action::Refuse);
         more_replicas.replicas = Some(1);
-        assert_eq!(Step::change(&more_replicas, &found(3, 1), &[]).action, Action::Keep);
+        assert_eq!(change(&more_replicas, &found(3, 1), &[]).action, Action::Keep);
     }
 }
