@@ -112,7 +112,7 @@ groups:
         expr: max by (job) (synod_retention_paused) > 0
         for: 1h
         annotations:
-          summary: "Retention is paused since a restore, so the disks fill up; run synod backup resume-retention"
+          summary: "Retention is paused by a restore or repair, so the disks fill up; run synod backup resume-retention"
       - alert: SynodDescriptorsRunningOut
         expr: process_open_fds{job="synod"} / process_max_fds{job="synod"} > 0.4
         annotations:

@@ -131,6 +131,29 @@ fn a_corrupt_or_missing_metadata_log_is_rebuilt_and_keeps_every_topic() {
 }
 
 #[test]
+fn repair_of_the_metadata_pauses_retention_until_the_operator_resumes_it() {
+    let paused = |broker: &Broker| {
+        let preview = printed(broker, &["backup", "resume-retention", "--dry-run", "--json"]);
+        json(&preview)["paused"] == true
+    };
+    let mut broker = stopped_broker();
+    corrupt(&directory_of(broker.data_dir(), "other-0"), "second", 0xff);
+    assert_eq!(log("repair", broker.data_dir(), &["--yes"]).0, Some(0));
+    broker.restart();
+    assert!(!paused(&broker), "the repair of a partition changes no setting");
+
+    printed(&broker, &["topic", "alter", "orders", "--set", "retention.ms=987654321000"]);
+    stop(&mut broker);
+    corrupt(&broker.data_dir().join(METADATA), "987654321000", 0xff);
+    let (code, text) = log("repair", broker.data_dir(), &["--yes"]);
+    assert!(code == Some(0) && text.contains("resume-retention"), "{text}");
+    broker.restart();
+    assert!(paused(&broker));
+    printed(&broker, &["backup", "resume-retention", "--yes"]);
+    assert!(!paused(&broker));
+}
+
+#[test]
 fn the_only_replica_serves_while_its_reassignment_is_stuck_and_moves_after_a_repair() {
     let mut first = stopped_broker();
     corrupt(&directory_of(first.data_dir(), "orders-0"), "second", 0xff);

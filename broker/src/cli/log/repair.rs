@@ -24,7 +24,7 @@ offsets.";
 
 const METADATA_WARNING: &str = "\
 The metadata is rebuilt from its intact records. Changes in the lost ones are undone: check topic
-settings (retention applies at startup), users, ACLs and quotas.
+settings, users, ACLs and quotas. Retention is paused until `synod backup resume-retention`.
 ";
 
 /// Arguments of `log repair`.

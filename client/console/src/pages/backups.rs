@@ -35,7 +35,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
         ]))
         @if status.paused_retention.is_some() {
             (ui::notice(Tone::Warning, html! {
-                "Retention is paused since the restore, so the disks fill up. "
+                "Retention is paused by a restore or repair, so the disks fill up. "
                 (ui::button(&request, link("backup-resume-retention", &[]), "Resume retention", Tone::Bad))
             }))
         }

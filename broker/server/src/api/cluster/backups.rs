@@ -4,9 +4,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_archive::Fault;
+use synod_node::controller::Ask;
+use synod_node::controller::archive::ArchiveRequest;
 use synod_wire::ErrorCode;
 use synod_wire::backup::BackupCommand;
 
+use crate::api::error_codes::of_admin_error;
 use crate::api::operations::{Request, Response};
 use crate::api::security::alter_security::Refusal;
 use crate::context::Context;
@@ -40,11 +43,21 @@ fn status(context: &Context) -> Bytes {
     serde_json::to_vec(&status).unwrap_or_default().into()
 }
 
+/// It needs no object store, because `synod log repair` pauses retention too.
+async fn resume_retention(context: &Context) -> Response {
+    let resumed = context.broker().controller().done(Ask::Archive(ArchiveRequest::ResumeRetention));
+    resumed.await.map_err(|error| (of_admin_error(&error), Some(error.message.into())))?;
+    Ok(Bytes::from_static(b"null"))
+}
+
 pub(crate) async fn handle(request: Request<'_>) -> Response {
     let context = request.context;
     let command: BackupCommand = request.parse()?;
     if command == BackupCommand::ArchiveStatus {
         return Ok(status(context));
+    }
+    if command == BackupCommand::ResumeRetention {
+        return resume_retention(context).await;
     }
     let hides_topics = command == BackupCommand::ListBackups && !context.may_cluster();
     let (reply, response) = answer();

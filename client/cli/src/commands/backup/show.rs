@@ -51,7 +51,9 @@ pub(super) fn print_status(status: &ArchiveStatus) -> Result<(), Failure> {
         last.as_deref().unwrap_or("none"),
     ))?;
     if status.paused_retention.is_some() {
-        print("retention     paused since the restore; see `synod backup resume-retention`\n")?;
+        print(
+            "retention     paused by a restore or repair; see `synod backup resume-retention`\n",
+        )?;
     }
     status.problems.iter().for_each(|it| complain(it));
     if !status.jobs.is_empty() {

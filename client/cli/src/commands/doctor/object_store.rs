@@ -25,7 +25,7 @@ pub(super) async fn backups(admin: &Admin) -> Vec<Finding> {
 
 fn of_status(status: &ArchiveStatus, now_ms: i64) -> Vec<Finding> {
     let paused = status.paused_retention.as_ref().map(|_| {
-        "retention is paused since the restore, so the disks fill up; see `synod backup \
+        "retention is paused by a restore or repair, so the disks fill up; see `synod backup \
          resume-retention --dry-run`"
             .into()
     });

@@ -96,7 +96,7 @@ impl Salvage {
 
     /// Completes the metadata for a cluster of `broker` alone, which has the directories of
     /// `partitions`. A topic whose name is lost gets its name from `name_of`, and unlimited
-    /// retention.
+    /// retention. Retention is paused until the operator has checked the other topics.
     ///
     /// # Errors
     /// Such a name is in use.
@@ -163,6 +163,8 @@ impl Salvage {
         image.brokers = Arc::default();
         image.producer_id_end += SKIPPED_PRODUCER_IDS;
         image.is_partial = false;
+        // A lost record may have lengthened a retention.
+        Arc::make_mut(&mut image.catalog).state.retention_pause.get_or_insert_default();
         Ok(image)
     }
 }
