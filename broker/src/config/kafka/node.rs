@@ -77,11 +77,6 @@ pub(super) fn translate(entries: &[Entry], outcomes: &mut [Outcome]) {
         true => node.dedicated_controller(is_secured),
         false => node.client_listeners(&listeners, &advertised),
     }
-    if roles.len() == 1 {
-        // Kafka's default. Ours counts dedicated controllers as brokers, and would put replicas
-        // there.
-        node.add_default("default_replication_factor", "1");
-    }
 }
 
 impl<'a> Node<'a> {

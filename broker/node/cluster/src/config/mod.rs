@@ -187,6 +187,8 @@ pub struct Logging {
 }
 
 const MIB: u64 = 1 << 20;
+use crate::metadata::replication_factor::DEFAULT_REPLICAS;
+
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 impl Default for Config {
@@ -339,9 +341,9 @@ impl Config {
         voters.iter().find(|voter| voter.node_id == self.node_id)
     }
 
-    /// The least that a setting for the number of replicas counts as among three brokers or more.
-    pub fn grown_replicas(&self, key: &str) -> u16 {
-        if self.chosen.contains(&key) { 1 } else { 3 }
+    /// Whether the operator has set one of the settings that the cluster would otherwise choose.
+    pub fn is_chosen(&self, key: &str) -> bool {
+        self.chosen.contains(&key)
     }
 
     /// The defaults of a broker in a cluster of three.
@@ -363,8 +365,9 @@ impl Config {
         ];
         self.chosen = open.into_iter().filter(|key| is_set(key)).collect();
         self.fit_memory(&is_set);
+        let replicas = self.voter_count().clamp(1, DEFAULT_REPLICAS) as u16;
         if !is_set("default_replication_factor") {
-            self.default_replication_factor = if self.voter_count() >= 3 { 3 } else { 1 };
+            self.default_replication_factor = replicas;
         }
         if !is_set("peer_listen")
             && let Some(own) = self.own_voter()
@@ -372,10 +375,9 @@ impl Config {
             self.peer_listen = own.address.clone();
         }
         if !is_set("groups.offsets_replication_factor") {
-            self.groups.offsets_replication_factor = if self.voter_count() >= 3 { 3 } else { 1 };
+            self.groups.offsets_replication_factor = replicas;
         }
         if !is_set("transactions.state_replication_factor") {
-            let replicas = if self.voter_count() >= 3 { 3 } else { 1 };
             self.transactions.state_replication_factor = replicas;
         }
     }

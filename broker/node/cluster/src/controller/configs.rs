@@ -23,6 +23,7 @@ use crate::metadata::cordon::{MAINTENANCE, is_operation};
 use crate::metadata::error::{AdminError, AdminErrorKind as Kind};
 use crate::metadata::image::ConfigMap;
 use crate::metadata::record::ConfigScope;
+use crate::metadata::replication_factor::WANTED_REPLICAS;
 use crate::metadata::{MetadataImage, MetadataRecord};
 
 /// Makes the records that change settings.
@@ -77,7 +78,7 @@ fn resource_records(
     let before = image.configs(scope);
     let mut after = before.clone();
     // A drain or a maintenance ends only by a request that names it.
-    after.retain(|name, _| !change.replace || is_operation(name));
+    after.retain(|name, _| !change.replace || is_operation(name) || name == WANTED_REPLICAS);
     for change in &change.changes {
         apply(&mut after, scope, change, &view)?;
     }

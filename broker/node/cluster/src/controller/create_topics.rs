@@ -14,6 +14,7 @@ use crate::kafka_config::topic_config_table::{TOPIC_KEYS, check_together, topic_
 use crate::metadata::archive::{Job, Task};
 use crate::metadata::error::{AdminError, AdminErrorKind as Kind};
 use crate::metadata::record::ConfigScope;
+use crate::metadata::replication_factor::{DEFAULT_REPLICAS, growth};
 use crate::metadata::{BrokerId, METADATA_TOPIC, MetadataImage, MetadataRecord, TopicId};
 
 /// The longest topic name in bytes: with a partition's number it must still be a file name.
@@ -78,7 +79,11 @@ fn topic_records(
     records.extend(config_records(image, topic, context)?);
     let replica_sets = if topic.assignments.is_empty() {
         let count = partition_count(topic, context)?;
-        let replicas = replication_factor(topic, context, placement.broker_count())?;
+        let chosen = chosen_factor(topic, context)?;
+        let replicas =
+            chosen.unwrap_or_else(|| image.default_replication_factor(context.membership(image)));
+        check_factor(replicas, placement.broker_count())?;
+        records.extend(growth(topic.id, replicas, chosen.unwrap_or(DEFAULT_REPLICAS)));
         check_partition_limits(image, context, count, remaining)?;
         place(placement, topic.id, &[], count, replicas)?
     } else {
@@ -174,33 +179,31 @@ fn partition_count(topic: &NewTopic, context: &ControllerContext) -> Result<usiz
     })
 }
 
-fn replication_factor(
+/// The replication factor that the topic's creator or the operator has named.
+fn chosen_factor(
     topic: &NewTopic,
     context: &ControllerContext,
-    broker_count: usize,
-) -> Result<usize, AdminError> {
-    let refused = |message: String| AdminError::new(Kind::InvalidReplicationFactor, message);
-    let factor = match topic.replication_factor {
-        None if broker_count >= 3 => {
-            context.replication_factor.max(context.grown_replication_factor).into()
+) -> Result<Option<usize>, AdminError> {
+    match topic.replication_factor {
+        None => Ok(context.replication_factor.map(usize::from)),
+        Some(factor @ 1..) => Ok(Some(factor.unsigned_abs().into())),
+        Some(_) => {
+            let message =
+                "Replication factor must be larger than 0, or -1 to use the default value.";
+            Err(AdminError::new(Kind::InvalidReplicationFactor, message))
         }
-        None => usize::from(context.replication_factor),
-        Some(factor) => {
-            usize::try_from(factor).ok().filter(|factor| *factor > 0).ok_or_else(|| {
-                refused(
-                    "Replication factor must be larger than 0, or -1 to use the default value."
-                        .into(),
-                )
-            })?
-        }
-    };
+    }
+}
+
+fn check_factor(factor: usize, broker_count: usize) -> Result<(), AdminError> {
     if factor > broker_count {
-        return Err(refused(format!(
+        let message = format!(
             "Unable to replicate the partition {factor} time(s): The target replication factor of \
              {factor} cannot be reached because only {broker_count} broker(s) are registered."
-        )));
+        );
+        return Err(AdminError::new(Kind::InvalidReplicationFactor, message));
     }
-    Ok(factor)
+    Ok(())
 }
 
 /// Checks that `count` more partitions fit into the request and into the cluster.

@@ -86,10 +86,8 @@ pub struct ControllerContext {
     pub broker: BrokerId,
     /// Partitions of a topic whose creator names no number.
     pub partition_count: u32,
-    /// Replicas of a partition whose creator names no number.
-    pub replication_factor: u16,
-    /// The least that this is among three brokers or more.
-    pub grown_replication_factor: u16,
+    /// Replicas of a partition whose creator names no number; `None`: it follows the brokers.
+    pub replication_factor: Option<u16>,
     /// Replication factors of the internal topics among three brokers or more.
     pub internal_replication_factors: BTreeMap<&'static str, u16>,
     /// Partitions that the cluster may have in all.
@@ -127,7 +125,8 @@ impl ControllerContext {
         Ok(Self {
             broker: BrokerId(config.node_id),
             partition_count: config.num_partitions,
-            replication_factor: config.default_replication_factor,
+            replication_factor: Some(config.default_replication_factor)
+                .filter(|_| config.is_chosen("default_replication_factor")),
             partition_limit: config.limits.partitions,
             acls_limit: config.memory.acls.0,
             replacement_delay: Some(config.broker_replacement_delay).filter(|it| !it.is_zero()),
@@ -137,7 +136,6 @@ impl ControllerContext {
             rebalances: config.auto_rebalance,
             has_object_store: config.object_store.url.is_some(),
             level: LEVEL,
-            grown_replication_factor: config.grown_replicas("default_replication_factor"),
             internal_replication_factors: replication_factors(config),
             membership: Arc::new(Membership::of([(config.node_id, String::new(), String::new())])),
             statics: StaticConfigs::new(config)?,

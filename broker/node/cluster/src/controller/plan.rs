@@ -1,5 +1,5 @@
-//! Reassignment planning: moves replicas off leaving brokers and onto underloaded ones. Internal
-//! topics also gain the replicas that they lack.
+//! Reassignment planning: moves replicas off leaving brokers and onto underloaded ones. Topics
+//! also gain the replicas for which the cluster had too few brokers.
 //!
 //! A plan is a pure function of the metadata, the partitions' sizes and the free disk space. It is
 //! not stored: a new controller recomputes the remaining reassignments.
@@ -43,7 +43,7 @@ pub struct Survey {
     pub rates: BTreeMap<PartitionKey, u64>,
     /// Brokers that have been silent for so long that others are to take their place.
     pub abandoned: BTreeSet<BrokerId>,
-    /// Topics that gain replicas up to this number once the cluster has three brokers.
+    /// The internal topics, which gain replicas up to this number as brokers join.
     pub replication_factors: BTreeMap<&'static str, u16>,
     pub disks: Disks,
 }
@@ -92,10 +92,14 @@ pub fn plan(image: &MetadataImage, survey: &Survey) -> Vec<Move> {
     layout.into_moves()
 }
 
-/// The partitions that have fewer replicas than the survey asks for, with that number.
+/// The partitions that have fewer replicas than they should and could have, with that number.
 fn under_replicated(image: &MetadataImage, survey: &Survey) -> BTreeMap<PartitionKey, usize> {
-    let factors = survey.replication_factors.iter().filter(|_| image.brokers().len() >= 3);
-    let topics = factors.filter_map(|(name, it)| Some((image.topic(name)?, usize::from(*it))));
+    let most = image.hosting_broker_count();
+    let factors = survey.replication_factors.iter();
+    let internal = factors.filter_map(|(name, it)| Some((image.topic(name)?, usize::from(*it))));
+    let visible = image.topics_by_id().filter(|topic| !topic.is_deleted());
+    let others = visible.filter_map(|topic| Some((topic, topic.wanted_replicas()?)));
+    let topics = internal.chain(others).map(|(topic, wanted)| (topic, wanted.min(most)));
     let partitions = topics.flat_map(|(topic, factor)| {
         let short = (0..).zip(&topic.partitions).filter(move |(_, it)| it.target().len() < factor);
         short.map(move |(index, _)| (topic.id.partition(index), factor))

@@ -13,8 +13,9 @@ use crate::controller::request::{
 };
 use crate::failure_detection::connectivity::Connectivity;
 use crate::metadata::error::{AdminError, AdminErrorKind as Kind};
-use crate::metadata::record::REPLICAS_LEVEL;
+use crate::metadata::record::{ConfigScope, REPLICAS_LEVEL};
 use crate::metadata::replica_change::without;
+use crate::metadata::replication_factor::WANTED_REPLICAS;
 use crate::metadata::{
     BrokerId, MetadataImage, MetadataRecord, PartitionImage, ReplicaChange, TopicId,
 };
@@ -36,6 +37,7 @@ pub fn change_replicas(
             return Err(AdminError::new(Kind::InvalidRequest, message));
         }
         records.extend(change(image, &leadership, item, request.may_change_count)?);
+        records.extend(end_of_growth(image, item));
         // A cancellation pins too, or the rebalancer would start the same move again.
         let topic = image.topic(&item.topic);
         records.extend(topic.and_then(|it| image.pinning(it.id, item.partition as usize, 1)));
@@ -43,6 +45,17 @@ pub fn change_replicas(
     });
     let outcomes = outcomes.collect();
     (records, outcomes)
+}
+
+/// An operator who changes a partition's number of replicas has chosen the topic's factor.
+fn end_of_growth(image: &MetadataImage, item: &NewReplicas) -> Option<MetadataRecord> {
+    let topic = image.topic(&item.topic).filter(|topic| topic.wanted_replicas().is_some())?;
+    let known = topic.partition(u32::try_from(item.partition).ok()?)?;
+    let count = item.replicas.as_ref().map_or(known.origin().len(), Vec::len);
+    (count != known.target().len()).then(|| MetadataRecord::ConfigRemoved {
+        resource: ConfigScope::Topic(topic.id),
+        name: WANTED_REPLICAS.into(),
+    })
 }
 
 fn change(

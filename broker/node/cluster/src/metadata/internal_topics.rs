@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use synod_log::key::PartitionKey;
 
 use super::MetadataImage;
+use super::replication_factor::DEFAULT_REPLICAS;
 use crate::config::Config;
 use crate::limits::INTERNAL_SEGMENT_SIZE;
 
@@ -108,11 +109,12 @@ impl InternalTopic {
         ALL.iter().find(|topic| topic.name == name)
     }
 
-    /// A cluster of three brokers or more may need more replicas than the setting says.
+    /// Unless the operator has chosen it, it follows the number of brokers.
     #[must_use]
     pub fn replication_factor(&self, config: &Config, broker_count: usize) -> u16 {
         let (factor, setting) = (self.replication)(config);
-        if broker_count >= 3 { factor.max(config.grown_replicas(setting)) } else { factor }
+        let followed = broker_count.min(DEFAULT_REPLICAS) as u16;
+        if config.is_chosen(setting) { factor } else { factor.max(followed) }
     }
 
     /// The settings that it is created with.
@@ -131,7 +133,9 @@ impl InternalTopic {
 /// The replication factor of each, by name, in a cluster of three brokers or more.
 #[must_use]
 pub fn replication_factors(config: &Config) -> BTreeMap<&'static str, u16> {
-    ALL.iter().map(|topic| (topic.name, topic.replication_factor(config, 3))).collect()
+    ALL.iter()
+        .map(|topic| (topic.name, topic.replication_factor(config, DEFAULT_REPLICAS)))
+        .collect()
 }
 
 /// Whether a topic is one of them.

@@ -17,6 +17,7 @@ pub mod queue;
 pub mod queue_configs;
 pub mod record;
 pub(crate) mod replica_change;
+pub mod replication_factor;
 mod topic_map;
 
 pub use compaction::CompactionImage;

@@ -130,7 +130,7 @@ impl Calls {
 pub fn internal_topic(config: &Config, image: &MetadataImage, name: &str, id: TopicId) -> NewTopic {
     let Some(topic) = InternalTopic::named(name) else { unreachable!("{name} is not internal") };
     let partition_count = (topic.partition_count)(config);
-    let replication_factor = topic.replication_factor(config, image.brokers().len());
+    let replication_factor = topic.replication_factor(config, image.hosting_broker_count());
     NewTopic {
         partition_count: Some(i32::try_from(partition_count).unwrap_or(i32::MAX)),
         replication_factor: i16::try_from(replication_factor).ok(),

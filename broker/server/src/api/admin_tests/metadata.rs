@@ -143,10 +143,14 @@ async fn missing_topics_are_created_when_client_and_configuration_allow() {
         assert_eq!(names, ["a", "old", "x.y"]);
     })
     .await;
-    with_broker(Config { default_replication_factor: 3, ..Config::default() }, async |context| {
-        let response = metadata(context, 4, named(&["a"])).await;
-        assert_eq!(topics(&response), [("a", ErrorCode::INVALID_REPLICATION_FACTOR.code())]);
-    })
+    let chosen = vec!["default_replication_factor"];
+    with_broker(
+        Config { default_replication_factor: 3, chosen, ..Config::default() },
+        async |context| {
+            let response = metadata(context, 4, named(&["a"])).await;
+            assert_eq!(topics(&response), [("a", ErrorCode::INVALID_REPLICATION_FACTOR.code())]);
+        },
+    )
     .await;
 }
 

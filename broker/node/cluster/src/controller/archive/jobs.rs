@@ -14,6 +14,7 @@ use crate::controller::placement::Placement;
 use crate::metadata::archive::{ArchiveChange, Backup, Job, Task};
 use crate::metadata::image::ConfigMap;
 use crate::metadata::record::ConfigScope;
+use crate::metadata::replication_factor::growth;
 use crate::metadata::{
     AdminError, CLAIMS_LEVEL, MetadataImage, MetadataRecord, TopicId, TopicImage, is_internal,
 };
@@ -46,7 +47,7 @@ pub struct RestoredTopic {
     pub name: String,
     pub configs: ConfigMap,
     pub partition_count: usize,
-    /// It is lowered to the number of brokers.
+    /// It is lowered to the number of brokers until more join.
     pub replication_factor: usize,
     pub round: u32,
 }
@@ -195,6 +196,7 @@ fn add_topic(image: &MetadataImage, topic: &RestoredTopic, context: &ControllerC
     let replica_sets = place(&mut placement, id, &[], partition_count, factor)?;
     let resource = ConfigScope::Topic(id);
     let mut records = vec![MetadataRecord::TopicCreated { topic: id, name }];
+    records.extend(growth(id, factor, topic.replication_factor));
     records.extend(configs.into_iter().map(|(name, value)| MetadataRecord::ConfigSet {
         resource,
         name,

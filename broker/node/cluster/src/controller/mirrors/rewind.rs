@@ -13,6 +13,7 @@ use crate::controller::draft::Draft;
 use crate::controller::request::{CreateTopics, NewTopic, TopicRef};
 use crate::controller::{ControllerContext, delete_topics};
 use crate::metadata::mirror::{MirrorChange, MirroredPartition};
+use crate::metadata::replication_factor::{WANTED_REPLICAS, growth};
 use crate::metadata::{MetadataImage, TopicId};
 
 pub(super) fn rewind(
@@ -31,9 +32,10 @@ pub(super) fn rewind(
     outcomes.pop().transpose().and_then(|_| draft.add(records))?;
     let replicas =
         topic.partitions.iter().map(|it| it.replicas.iter().map(|it| it.as_wire()).collect());
+    let settings = topic.configs.iter().filter(|(name, _)| *name != WANTED_REPLICAS);
     let topics = vec![NewTopic {
         assignments: (0..).zip(replicas).collect(),
-        configs: topic.configs.iter().map(|(name, it)| (name.clone(), Some(it.clone()))).collect(),
+        configs: settings.map(|(name, it)| (name.clone(), Some(it.clone()))).collect(),
         ..NewTopic::with_defaults(new, &*topic.name)
     }];
     let (mut records, mut outcomes) = create_topics_with_any_names(
@@ -42,6 +44,7 @@ pub(super) fn rewind(
         context,
     );
     outcomes.pop().transpose()?;
+    records.extend(growth(new, 0, topic.wanted_replicas().unwrap_or(0)));
     records.push(MirrorChange::TopicSet(new, mirrored).into());
     for (index, offsets) in (0..).zip(divergent) {
         let next =
