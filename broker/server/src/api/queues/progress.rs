@@ -9,8 +9,8 @@ use std::ops::Range;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use synod_log::key::PartitionKey;
 use synod_node::kafka_config::OffsetReset;
-use synod_node::metadata::TopicId;
 use synod_node::metadata::queue::{DeletedQueue, Progress};
+use synod_node::metadata::{TopicId, TopicImage};
 use synod_node::queues::{Change, Summary, Update};
 use synod_wire::jobs::JobError;
 
@@ -40,7 +40,14 @@ pub(crate) async fn start(
         .into_iter()
         .filter_map(|it| image.topic(it))
         .filter(|it| it.mirror_state().is_none());
-    let keys = Vec::from_iter(topics.flat_map(|topic| partitions(topic)));
+    let mut keys = Vec::new();
+    for topic in topics {
+        // A partition that was added since must not start at its end, and only the coordinator
+        // knows which those are.
+        if *reset != OffsetReset::Latest || !has_started(broker, group, topic).await? {
+            keys.extend(partitions(topic));
+        }
+    }
     let start = |key| async move {
         let end = match reset {
             OffsetReset::Earliest => 0,
@@ -53,6 +60,15 @@ pub(crate) async fn start(
         }
     };
     stream::iter(keys).map(start).buffer_unordered(CONCURRENCY).try_collect().await
+}
+
+async fn has_started(broker: &Broker, group: &str, topic: &TopicImage) -> Result<bool, JobError> {
+    for key in partitions(topic) {
+        if leader::stored(broker, group, key).await?.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 pub(super) async fn read(
