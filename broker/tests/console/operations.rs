@@ -79,7 +79,7 @@ fn queues(browser: &Browser, broker: &Broker) {
     let page = browser.submit(&browser.open("queues"), "queue-create", &fields);
     page.has(&["synod queue create jobs --ordering key", "No workers"]);
     browser.submit(&page, "queue-alter", &[("max-deliveries", "3")]).has(&[
-        "Ordering In order for each key Lock duration 30 s Delivery limit 3 First backoff 5 s",
+        "Ordering In order for each key Lock duration 30 s Delivery limit 3 First backoff 5.0 s",
     ]);
     browser.open("dead-letters?id=jobs").has(&["No dead letters"]);
     feed(broker, &["produce", "jobs", "--key", HOSTILE], b"failed job\n");
