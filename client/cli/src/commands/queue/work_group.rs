@@ -18,8 +18,8 @@ const IDLE_CHECK: Duration = Duration::from_millis(500);
 /// A partition whose lag is unknown counts as empty after fetching nothing for this long.
 const UNKNOWN_LAG_WAIT: Duration = Duration::from_secs(10);
 
-/// The topics to work on: all of the queue, or only `chosen`. Fails unless the queue exists, since a
-/// new share group would repeat finished jobs, and a plain one would drop those that fail.
+/// The topics to work on: all of the queue, or only `chosen`. Fails unless the queue exists, since
+/// a new share group would repeat finished jobs, and a plain one would drop those that fail.
 pub(super) async fn topics_to_work_on(
     admin: &Admin,
     group: &str,
