@@ -151,7 +151,7 @@ impl Archive {
 
     async fn put_fence_file(&self, file: FenceFile) -> Result {
         let cluster = self.cluster_id();
-        self.put_as(file.name(&cluster), vec![format::encode(&cluster)]).await.map(drop)
+        self.put_at_once(&file.name(&cluster), format::encode(&cluster)).await
     }
 
     pub(crate) async fn list_fence(&self) -> Result<Vec<FenceFile>> {

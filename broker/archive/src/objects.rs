@@ -193,6 +193,12 @@ impl Objects {
         Ok(ObjectRef { name, size, crc32 })
     }
 
+    /// Ignores the upload limit, for a tiny object that other work waits for.
+    pub(crate) async fn put_at_once(&self, name: &str, bytes: Bytes) -> Result {
+        self.require(StoreAccess::NoDelete)?;
+        self.retry("write", name, || self.store.put(name, vec![bytes.clone()]), Ok).await
+    }
+
     /// Ignores the download limit, because uploads read manifests and markers.
     pub(crate) async fn get(&self, ObjectRef { name, size, crc32 }: &ObjectRef) -> Result<Bytes> {
         let check = |bytes: Bytes| match bytes.len() as u64 {

@@ -39,7 +39,7 @@ pub(crate) async fn run(archive: &Archive) {
         if let Err(reason) = result
             && conflict != Some(Conflict::Fenced)
         {
-            tracing::warn!(%reason, "cannot check the object store's fencing token; retrying later");
+            tracing::warn!(%reason, "cannot check the store's fencing token; retrying later");
             archive.sleep(CHECK_PERIODS * archive.limits.period_ms).await;
         }
     }
