@@ -107,7 +107,7 @@ groups:
       - alert: SynodObjectStoreCorrupt
         expr: max by (job) (synod_object_store_problems) > 0
         annotations:
-          summary: "A backup or a tiered topic is corrupt, or the cleanup is blocked; run synod backup status"
+          summary: "A backup or a tiered topic is corrupt, the cleanup is blocked, or a copy of the cluster uses the store; run synod backup status"
       - alert: SynodRetentionPaused
         expr: max by (job) (synod_retention_paused) > 0
         for: 1h
