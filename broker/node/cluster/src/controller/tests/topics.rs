@@ -7,7 +7,7 @@ use crate::metadata::AdminErrorKind as Kind;
 #[test]
 fn defaults_come_from_the_brokers_configuration() {
     let mut cluster = Cluster::of(3);
-    (cluster.context.partition_count, cluster.context.replication_factor) = (4, 2);
+    (cluster.context.partition_count, cluster.context.replication_factor) = (4, Some(2));
     let topic = cluster.topic("t");
     let created = cluster.create(vec![topic]).remove(0).unwrap();
     assert_eq!(created.partitions.len(), 4);
