@@ -18,6 +18,9 @@ pub struct LogConfig {
     /// Segments whose newest record is older than this many milliseconds are deleted
     /// (`retention.ms`). `None`: never.
     pub retention_ms: Option<u64>,
+    /// A segment also stays until its file was last written `retention_ms` ago, however old the
+    /// timestamps of its records are.
+    pub retains_from_append: bool,
     /// The oldest segments are deleted while the rest still holds at least this many bytes
     /// (`retention.bytes`): with 0, all. `None`: never.
     pub retention_size: Option<u64>,
@@ -41,6 +44,7 @@ impl Default for LogConfig {
             segment_size: NonZeroU32::MIN.saturating_add((1 << 30) - 1),
             segment_ms: Some(7 * DAY_MS),
             retention_ms: Some(7 * DAY_MS),
+            retains_from_append: false,
             retention_size: None,
             index_interval_size: NonZeroU32::MIN.saturating_add(4095),
             producer_expiration_ms: DAY_MS,

@@ -129,6 +129,11 @@ impl Storage for OsStorage {
         Ok(i64::try_from(since.as_millis()).ok())
     }
 
+    fn set_modified_ms(&self, path: &Path, time_ms: i64) -> io::Result<()> {
+        let since = std::time::Duration::from_millis(time_ms.try_into().unwrap_or(0));
+        fs::File::open(path)?.set_modified(UNIX_EPOCH + since)
+    }
+
     fn free_size(&self, path: &Path) -> io::Result<u64> {
         let device = rustix::fs::statvfs(path)?;
         Ok(device.f_bavail.saturating_mul(device.f_frsize))

@@ -348,11 +348,24 @@ impl Segment {
         let stale_end = self.stale_end.load(Ordering::Acquire);
         if from < stale_end {
             let target = target.max(stale_end.min(from + WIPE_SIZE)).next_multiple_of(PREPARE_UNIT);
-            opened.file.zero(from..target)?;
+            // The caller is the writer, so no append is in progress.
+            self.zero_ahead(&opened, from..target, self.size() == self.found_size())?;
             self.sync_file(&*opened.file)?;
             self.prepared_end.store(target, Ordering::Release);
         }
         Ok((opened, true))
+    }
+
+    /// Retention dates the last append by the file's time, so a startup must not renew that. It is
+    /// kept only if `is_idle`: nothing was appended since the startup, nor can be meanwhile.
+    fn zero_ahead(&self, opened: &Opened, range: Range<u64>, is_idle: bool) -> io::Result<()> {
+        let appended_ms = is_idle.then(|| self.storage.modified_ms(self.path()));
+        opened.file.zero(range)?;
+        if let Some(Ok(Some(time_ms))) = appended_ms {
+            // After a failure the segment only stays longer.
+            let _ = self.storage.set_modified_ms(self.path(), time_ms);
+        }
+        Ok(())
     }
 
     /// Zero-fills up to `target` in a background job. The writer may run between chunks. A chunk
@@ -373,8 +386,10 @@ impl Segment {
                 }
                 assert!(from >= self.size(), "zeroing would overwrite a batch");
                 let chunk = from..target.min(from + PREPARE_CHUNK_SIZE);
-                opened.file.zero(chunk.clone())?;
-                if chunk.start >= self.stale_end.load(Ordering::Acquire) {
+                let is_stale = chunk.start < self.stale_end.load(Ordering::Acquire);
+                // While stale bytes follow the last batch, an append waits for the lock.
+                self.zero_ahead(&opened, chunk.clone(), is_stale && from == self.size())?;
+                if !is_stale {
                     self.prepared_end.store(chunk.end, Ordering::Release);
                     continue;
                 }

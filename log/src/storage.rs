@@ -156,6 +156,14 @@ pub trait Storage: fmt::Debug + Send + Sync {
         Ok(None)
     }
 
+    /// Sets the time that [`Storage::modified_ms`] returns.
+    ///
+    /// # Errors
+    /// `NotFound`, and any other IO error.
+    fn set_modified_ms(&self, _path: &Path, _time_ms: i64) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Bytes that an unprivileged writer may still allocate on the device that holds `path`.
     ///
     /// # Errors

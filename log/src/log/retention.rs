@@ -30,31 +30,38 @@ impl Log {
 
     /// Where the log would start after [`Log::retain`], if that drops anything.
     pub fn retention_start(&self, now_ms: i64, upto: u64) -> Option<u64> {
+        self.expired_end(now_ms, upto).max(self.surplus_end(upto))
+    }
+
+    /// The end of the oldest segments that exceed `retention_ms`, if there are any.
+    pub fn expired_end(&self, now_ms: i64, upto: u64) -> Option<u64> {
+        self.end_of_oldest(upto, |segment| self.is_expired(segment, now_ms))
+    }
+
+    /// The end of the oldest segments that exceed `retention_size`, if there are any.
+    pub fn surplus_end(&self, upto: u64) -> Option<u64> {
+        let max_size = self.config.retention_size?;
+        let mut later_size: u64 = self.shared.segments().iter().map(|s| s.size()).sum();
+        self.end_of_oldest(upto, |segment| {
+            later_size -= segment.size();
+            later_size >= max_size
+        })
+    }
+
+    fn end_of_oldest(&self, upto: u64, mut is_due: impl FnMut(&Segment) -> bool) -> Option<u64> {
         let limit = upto.min(self.segment_synced_end);
         let segments = self.shared.segments();
-        let expired = segments
-            .iter()
-            .take_while(|s| self.is_expired(s, now_ms) && s.size() > 0 && s.end() <= limit)
-            .count();
-        let mut total: u64 = segments.iter().map(|s| s.size()).sum();
-        let surplus = segments
-            .iter()
-            .take_while(|s| {
-                total -= s.size();
-                s.size() > 0
-                    && s.end() <= limit
-                    && self.config.retention_size.is_some_and(|size| total >= size)
-            })
-            .count();
-        let last = expired.max(surplus).checked_sub(1)?;
-        Some(segments[last].end().max(self.start()))
+        let due = segments.iter().take_while(|s| s.size() > 0 && s.end() <= limit && is_due(s));
+        Some(due.last()?.end().max(self.start()))
     }
 
     fn is_expired(&self, segment: &Segment, now_ms: i64) -> bool {
         let Some(retention_ms) = self.config.retention_ms else { return false };
-        let newest = self.newest_ms(segment);
-        let age = newest.and_then(|time| u64::try_from(now_ms.saturating_sub(time)).ok());
-        age.is_some_and(|age| age > retention_ms)
+        let is_old = |time_ms: i64| time_ms < now_ms.saturating_sub_unsigned(retention_ms);
+        let is_file_old =
+            || self.storage.modified_ms(segment.path()).is_ok_and(|time| time.is_none_or(is_old));
+        self.newest_ms(segment).is_some_and(is_old)
+            && (!self.config.retains_from_append || is_file_old())
     }
 
     /// The greatest timestamp of a segment, or the time of its file where no record has one.

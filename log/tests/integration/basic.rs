@@ -347,6 +347,46 @@ fn retention_uses_the_file_time_for_records_without_timestamps() {
 }
 
 #[test]
+fn retention_from_the_append_keeps_old_timestamps_until_their_file_is_old() {
+    let (bench, mut log) = bench();
+    log.append(&[BatchSpec::new(0, 1).timestamp(1000).batch()]).expect("appended");
+    sync(&mut log);
+    let by_timestamp = LogConfig { retention_ms: Some(60_000), ..small_config() };
+    let now = SystemTime::now();
+    let now_ms = now.duration_since(SystemTime::UNIX_EPOCH).expect("later").as_millis() as i64;
+    log.set_config(by_timestamp.clone());
+    assert_eq!(log.retention_start(now_ms, 1), Some(1));
+    log.set_config(LogConfig { retains_from_append: true, ..by_timestamp });
+    assert_eq!(log.retention_start(now_ms, 1), None);
+    let file = std::fs::File::options().write(true).open(bench.path.join(format!("{:020}.log", 0)));
+    file.and_then(|file| file.set_modified(now - Duration::from_secs(70))).expect("made older");
+    assert_eq!(log.retention_start(now_ms, 1), Some(1));
+}
+
+#[test]
+fn only_an_append_renews_the_time_of_a_segment_file_after_a_startup() {
+    let (bench, mut log) = bench();
+    log.append(&[BatchSpec::new(0, 1).batch()]).expect("appended");
+    sync(&mut log);
+    run_background(&mut log);
+    let path = bench.path.join(format!("{:020}.log", 0));
+    let time_ms = || bench.storage.modified_ms(&path).expect("a file");
+    for begins_in_background in [true, false] {
+        bench.storage.set_modified_ms(&path, 70_000).expect("made older");
+        log = bench.reopen(log);
+        if begins_in_background {
+            run_background(&mut log);
+        }
+        log.prepare_appends().expect("prepared");
+        run_background(&mut log);
+        assert_eq!(time_ms(), Some(70_000), "{begins_in_background}");
+    }
+    log.append(&[BatchSpec::new(1, 1).batch()]).expect("appended");
+    sync(&mut log);
+    assert!(time_ms() > Some(70_000));
+}
+
+#[test]
 fn compaction_lag_uses_the_file_time_for_records_without_timestamps() {
     let (bench, mut log) = bench();
     log.set_config(LogConfig { segment_ms: Some(0), ..small_config() });
