@@ -214,7 +214,11 @@ fn keep_retention(
 ) {
     for name in guarded_settings().filter(|name| COPIED.contains(name)) {
         let Some(own) = local.configs.get(name) else { continue };
-        let default = || view.topic_default(topic_key(name)?).value;
+        let default = || match name {
+            // The protection has replaced the default retention, which the source has not chosen.
+            "retention.ms" if view.has_default_retention(&BTreeMap::new()) => Some(own.clone()),
+            _ => view.topic_default(topic_key(name)?).value,
+        };
         let mut value = overrides.remove(name).or_else(default).unwrap_or_default();
         if can_lose_records(name, own, &value) {
             let reason = format!("{name}={value} is not copied, because of record.protection");

@@ -37,7 +37,12 @@ pub(super) fn enforce_protection(
         check_keeps_records(view, protected, configs)?;
     }
     if configs.get(RECORD_PROTECTION).is_some_and(|it| it == "true") {
+        let has_default_retention = view.has_default_retention(configs);
         pin_defaults(view, &RETENTION_SETTINGS, configs)?;
+        if has_default_retention {
+            // As the topic's own value, the seven days would delete unfinished jobs and imports.
+            configs.insert("retention.ms".into(), "-1".into());
+        }
         if is_compacted(view, configs) {
             pin_defaults(view, &COMPACTION_SETTINGS, configs)?;
         }

@@ -274,9 +274,10 @@ impl Topics<'_> {
             let is_shared = image.queues_reading(&topic.name).any(|it| it.name != self.queue.name);
             let old = effective(self.view, &topic.configs, "retention.ms");
             let new = ms.to_string();
-            if (self.queue.owns(topic) && !is_shared)
-                || !can_lose_records("retention.ms", &old, &new)
-            {
+            // The default retention keeps the jobs of all queues, which no other value does.
+            let is_longer = !can_lose_records("retention.ms", &old, &new)
+                && !self.view.has_default_retention(&topic.configs);
+            if (self.queue.owns(topic) && !is_shared) || is_longer {
                 self.plan.set_topic_config(&topic.name, "retention.ms", new);
             }
         }

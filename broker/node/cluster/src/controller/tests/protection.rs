@@ -87,11 +87,21 @@ fn changed_defaults_do_not_reach_a_topic_with_record_protection() {
     ] {
         let mut cluster = cluster_with(&format!("{settings} record.protection=true"));
         let before = config(&cluster);
-        send(&mut cluster, on_topic("retention.ms")).unwrap();
+        send(&mut cluster, on_topic("retention.bytes")).unwrap();
         send(&mut cluster, request(ConfigResource::AllBrokers, defaults)).unwrap();
         assert_eq!(config(&cluster), before);
         send(&mut cluster, on_topic("record.protection")).unwrap();
         assert_eq!(config(&cluster), before, "lifting the protection deletes nothing");
+    }
+}
+
+#[test]
+fn record_protection_pins_a_chosen_retention_but_ends_the_default_one() {
+    for (defaults, pinned) in [("", "-1"), ("log.retention.ms=604800000", "604800000")] {
+        let mut cluster = cluster_with("");
+        send(&mut cluster, request(ConfigResource::AllBrokers, defaults)).unwrap();
+        send(&mut cluster, on_topic("record.protection=true")).unwrap();
+        assert_eq!(cluster.own("t")["retention.ms"], pinned);
     }
 }
 
