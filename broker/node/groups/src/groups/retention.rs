@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use synod_cluster::kafka_config::topic_config_table::DEAD_LETTERS_ENABLE;
 use synod_cluster::metadata::MetadataImage;
 use synod_cluster::state_log::Now;
 use synod_log::key::PartitionKey;
@@ -168,7 +169,11 @@ impl Expiry {
             false => self.image.topic_by_id(offset.topic())?,
         };
         let index = u32::try_from(at.partition).ok()?;
-        let position = (topic.id.partition(index), offset.offset.try_into().ok()?);
+        // Without its offset, a redrive would move the dead letters that it has left again.
+        let has_letters =
+            topic.configs.get(DEAD_LETTERS_ENABLE.name).is_some_and(|it| it == "true");
+        let next = if has_letters { 0 } else { offset.offset.try_into().ok()? };
+        let position = (topic.id.partition(index), next);
         ((index as usize) < topic.partitions.len()).then_some(position)
     }
 }

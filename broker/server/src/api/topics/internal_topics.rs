@@ -36,13 +36,13 @@ pub(crate) async fn check_deletable(context: &Context, name: &str) -> Result<(),
     match name {
         OFFSETS_TOPIC => {
             let content = "the offsets of groups, queues or schedules, which cannot be restored; \
-                           first delete the groups with `synod group delete`, and purge the topics \
-                           of queues and schedules";
+                           first delete the groups with `synod group delete`, and purge the \
+                           topics of queues and schedules";
             check_unused(context, name, HasOffsets, content).await
         }
         TRANSACTIONS_TOPIC => {
-            let content = "committed transactions that have not reached all their partitions; bring \
-                           those online, and see `synod transaction list --open`";
+            let content = "committed transactions that have not reached all their partitions; \
+                           bring those online, and see `synod transaction list --open`";
             check_unused(context, name, HasUnfinishedCommits, content).await
         }
         _ => Ok(()),

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use synod_cluster::config::{ByteSize, MemoryConfig};
+use synod_cluster::metadata::record::ConfigScope;
 use synod_cluster::metadata::{DEFAULTS_LEVEL, MetadataRecord};
 use synod_replica::memory::{Budgets, Charge};
 
@@ -55,6 +56,21 @@ fn old_offsets_expire_only_if_the_leader_reports_no_unread_record() {
         commit(&mut lab, "g");
         pass(&mut lab, 2 * MINUTE_MS, log.clone());
         assert_eq!(lab.committed("g").is_some(), is_kept, "{log:?}");
+    }
+}
+
+#[test]
+fn old_offsets_of_a_dead_letter_topic_stay_until_it_is_empty() {
+    let (mut lab, _) = lab(DEFAULTS_LEVEL);
+    lab.change_metadata(&MetadataRecord::ConfigSet {
+        resource: ConfigScope::Topic(lab.image.topic_id("t").expect("the topic")),
+        name: "errors.deadletterqueue.group.enable".into(),
+        value: "true".into(),
+    });
+    commit(&mut lab, "jobs.redrive");
+    for (log, expected) in [(4..5, Some(5)), (5..5, None)] {
+        pass(&mut lab, 2 * MINUTE_MS, Some(log));
+        assert_eq!(lab.committed("jobs.redrive"), expected);
     }
 }
 
