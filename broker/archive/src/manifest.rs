@@ -180,6 +180,7 @@ impl<'a> Editor<'a> {
             end: all[all.len() - 1].end,
             size: all.iter().map(|child| child.size).sum(),
             max_timestamp: all.iter().fold(-1, |latest, child| child.max_timestamp.max(latest)),
+            uploaded_ms: all.iter().fold(0, |latest, child| child.uploaded_ms.max(latest)),
         }))
     }
 }

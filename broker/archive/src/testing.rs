@@ -94,7 +94,8 @@ pub(crate) fn topic(number: u8) -> TopicId {
 /// A data object that is named after its offsets, with one byte for each. It is not stored.
 pub(crate) fn leaf(Range { start, end }: Range<u64>) -> Extent {
     let object = ObjectRef { name: format!("{start}..{end}"), ..ObjectRef::default() };
-    Extent { object, level: 0, start, end, size: end - start, max_timestamp: end as i64 }
+    let max_timestamp = end as i64;
+    Extent { object, start, end, size: end - start, max_timestamp, ..Extent::default() }
 }
 
 /// Stores the manifests of these data objects, and returns the root.

@@ -263,7 +263,8 @@ fn restore_pauses_retention_until_the_operator_has_seen_what_it_deletes() {
     old.wait_until_remote("tiered");
     old.run("backup create first --wait");
 
-    let (mut broker, _) = store.start(&["--restore=first"]);
+    let (mut broker, _) =
+        store.start(&["--restore=first", "--set=topic_defaults.retention.ms=604800000"]);
     let changed = "retention.ms was -1 in the old cluster, and is now 604800000";
     until(|| broker.stderr().contains(changed));
     // The old cluster would have ended the job at once.

@@ -76,6 +76,21 @@ fn retention_covers_both_tiers_and_frees_the_objects() {
 }
 
 #[test]
+fn default_retention_keeps_tiered_records_with_old_timestamps() {
+    let store = Store::new();
+    let (_broker, cli) = store.start(&[]);
+    cli.run(&format!("topic create t {TIERED}"));
+    // Each upload applies the retention.
+    for _ in 0..2 {
+        cli.feed("produce t --json", r#"{"value":"old","timestamp":1000}"#);
+        cli.wait_until_remote("t");
+    }
+    assert_eq!(cli.run("consume t --exit"), "old\nold\n");
+    cli.run("topic alter t --set retention.ms=7d");
+    until(|| offset(&cli, -2) == 2);
+}
+
+#[test]
 fn queues_and_dead_letters_read_from_the_store() {
     let store = Store::new();
     let (_broker, cli) = store.start(&[]);

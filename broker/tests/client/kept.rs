@@ -47,6 +47,17 @@ fn import_is_accepted_if_the_retention_keeps_it() {
 }
 
 #[test]
+fn choosing_a_longer_retention_warns_only_of_records_that_the_default_has_kept() {
+    let (_broker, cli) = start(&[]);
+    for (topic, input, warns) in [("old", OLD, true), ("new", "new", false)] {
+        cli.feed(&format!("produce {topic} --json"), input);
+        let line = format!("topic alter {topic} --set retention.ms=30d --dry-run");
+        let (_, _, warnings) = cli.attempt(&line, "");
+        assert_eq!(warnings.contains("deletes up to 1 of 1"), warns, "{warnings}");
+    }
+}
+
+#[test]
 #[ignore = "slow"]
 fn old_offsets_stay_with_their_unread_records_also_after_a_restart() {
     let (mut broker, cli) = start(&[

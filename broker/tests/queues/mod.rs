@@ -5,6 +5,7 @@ mod definitions;
 mod deletion;
 mod model;
 mod moves;
+mod retention;
 mod space;
 mod upgrade;
 

@@ -66,9 +66,10 @@ impl Tiering {
                 schedule.step = Some(leader.start(async move |leader| {
                     let _turn = turns.acquire().await;
                     match step {
-                        Step::UploadTo(end) => leader.upload(0, end).await,
-                        Step::WithoutUpload => leader.upload(0, 0).await,
+                        Step::UploadTo(end) => leader.clone().upload(0, end).await?,
+                        Step::WithoutUpload => leader.clone().upload(0, 0).await?,
                     }
+                    leader.report_old_objects().await
                 }));
             }
             if let Some((_, since_ms)) = schedule.pending {
@@ -138,7 +139,7 @@ struct Facts {
     uploadable: Range<u64>,
     /// A segment is full, or the new records would use all transfers.
     has_enough: bool,
-    /// Retention would drop the oldest object.
+    /// Retention would drop or report the oldest object.
     has_expired: bool,
     /// The settings have changed, a repair is due, or this leader has yet to read the root.
     has_other_work: bool,
@@ -166,8 +167,10 @@ impl Facts {
             uploadable: next.end()..view.last_stable_offset(),
             has_enough: view.tiered_end() < log.active_start()
                 || log.size_from(view.tiered_end()) >= step_size as u64,
-            has_expired: oldest
-                .is_some_and(|oldest| retention.has_expired(&oldest.extent, oldest.later_size)),
+            has_expired: oldest.is_some_and(|oldest| {
+                retention.has_expired(&oldest.extent, oldest.later_size)
+                    || retention.is_reported(&oldest.extent)
+            }),
             has_other_work: next != known
                 || !known.repair.unchecked.is_empty()
                 || log.start() < view.reader().local_start()

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use synod_log::{Batch, LogView};
 use synod_node::metadata::archive::{Archived, Extent};
-use synod_node::metadata::{CLAIMS_LEVEL, named};
+use synod_node::metadata::{CLAIMS_LEVEL, DEFAULTS_LEVEL, named};
 use synod_node::planted::{PlantedBug, is_planted};
 
 use super::Leader;
@@ -120,6 +120,9 @@ impl Leader {
         let expired_end =
             manifest.expire(|extent, size| retention.has_expired(extent, size)).await?;
         let oldest = manifest.oldest();
+        if next.is_tiered {
+            self.view.metrics().expired_records.add(expired_end.saturating_sub(next.start));
+        }
         next.start = next.start.max(expired_end);
         next.root = manifest.finish().await?;
         if let Some((root, (extent, later_size))) = next.root.clone().zip(oldest) {
@@ -164,7 +167,10 @@ impl Leader {
             let max_timestamp = Some(extent.max_timestamp)
                 .filter(|time_ms| *time_ms >= 0)
                 .unwrap_or(archive.now().wall_ms);
-            Ok(Extent { object: archive.put(prefix, parts).await?, max_timestamp, ..extent })
+            let is_dated = archive.image().has_level(DEFAULTS_LEVEL);
+            let uploaded_ms = if is_dated { archive.now().wall_ms } else { 0 };
+            let object = archive.put(prefix, parts).await?;
+            Ok(Extent { object, max_timestamp, uploaded_ms, ..extent })
         });
         let mut puts = puts.try_buffered(limits.transfer_count).boxed_local();
         let mut extents = Vec::new();

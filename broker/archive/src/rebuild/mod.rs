@@ -28,7 +28,7 @@ const LOST_SUFFIX: &str = ".lost";
 pub(crate) fn lost(manifest: &Extent, Range { start, end }: Range<u64>) -> Extent {
     let name = format!("{}{LOST_SUFFIX}", manifest.object.name.trim_end_matches(LOST_SUFFIX));
     let object = ObjectRef { name, ..manifest.object.clone() };
-    Extent { object, level: 0, start, end, size: 0, max_timestamp: manifest.max_timestamp }
+    Extent { object, level: 0, start, end, size: 0, ..manifest.clone() }
 }
 
 pub(crate) fn is_lost(extent: &Extent) -> bool {
@@ -167,6 +167,7 @@ fn describe(name: &str, upload: Upload, bytes: Bytes, bounds: &Extent) -> Result
         max_timestamp: max_timestamp
             .filter(|time_ms| *time_ms >= 0)
             .unwrap_or(bounds.max_timestamp),
+        uploaded_ms: bounds.uploaded_ms,
     };
     check_batches(&extent, &data)?;
     let aborted_starts = aborted.iter().map(|transaction| transaction.first_offset).collect();

@@ -42,6 +42,8 @@ pub struct TopicMetrics {
     pub fetch_requests: Counter,
     /// Records that failed schema validation, whether they were rejected or not.
     pub schema_violations: Counter,
+    /// Offsets that a chosen retention has deleted while this broker led.
+    pub expired_records: Counter,
 }
 
 /// The counters of all topics.

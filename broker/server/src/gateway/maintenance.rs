@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use synod_log::key::PartitionKey;
-use synod_node::calls::Trim;
 use synod_node::controller::queues::QueueRequest;
 use synod_node::groups::OFFSETS_TOPIC;
 use synod_node::groups::partition_state::{ReadPositions, ReadTopics, Readers};
@@ -20,9 +19,10 @@ use synod_wire::jobs::JobError;
 use synod_wire::queues::FINISHED_RETENTION;
 use tokio::time::sleep;
 
+use super::holds;
 use crate::api::listing;
 use crate::api::queues::definitions::submit;
-use crate::api::queues::leader::{self, unavailable};
+use crate::api::queues::leader;
 use crate::api::queues::{expiry, target};
 use crate::broker::Broker;
 
@@ -154,20 +154,15 @@ async fn delete_finished(
     let topics =
         Vec::from_iter(BTreeSet::from_iter(due.iter().map(|(view, _)| TopicId::of(view.key()))));
     let Some(readers) = readers(broker, &image, &topics).await? else { return Ok(()) };
-    // A queue or a protection may have been added meanwhile.
-    let image = broker.image();
     for (view, old_end) in due {
         let key = view.key();
-        let Some(topic) = image.topic_by_id(TopicId::of(key)) else { continue };
-        let Ok(index) = topics.binary_search(&topic.id) else { continue };
-        let backup_floor =
-            if image.catalog().holds_records() { view.backup_floor() } else { u64::MAX };
-        let end = finished_end(&image, topic, key.partition, &readers[index])
-            .min(old_end)
-            .min(backup_floor);
-        if end > view.start() && finished_retention_ms(&image, topic).is_some() {
-            leader::call(broker, key, Trim(end)).await.map_err(unavailable)?;
-        }
+        let Ok(index) = topics.binary_search(&TopicId::of(key)) else { continue };
+        let end = finished_end(key.partition, &readers[index]).min(old_end);
+        let applies = |image: &MetadataImage| {
+            let topic = image.topic_by_id(TopicId::of(key));
+            topic.is_some_and(|topic| finished_retention_ms(image, topic).is_some())
+        };
+        holds::trim(broker, &view, end, applies).await?;
     }
     Ok(())
 }
@@ -189,15 +184,8 @@ async fn readers(
     Ok(Some(all))
 }
 
-/// The first offset that must stay. A queue that has stored no position yet needs all records.
-fn finished_end(
-    image: &MetadataImage,
-    topic: &TopicImage,
-    partition: u32,
-    readers: &Readers,
-) -> u64 {
-    let mut queues = image.queues_reading(&topic.name);
-    let is_complete = !readers.share_groups.is_empty()
-        && queues.all(|queue| readers.share_groups.contains(&queue.name));
-    readers.floors.get(partition as usize).copied().filter(|_| is_complete).unwrap_or(0)
+/// The first offset that a group has not finished. Without a share group, no record is finished.
+fn finished_end(partition: u32, readers: &Readers) -> u64 {
+    let floor = readers.floors.get(partition as usize).copied();
+    floor.filter(|_| !readers.share_groups.is_empty()).unwrap_or(0)
 }

@@ -5,6 +5,8 @@
 
 mod admin;
 mod appender;
+mod default_retention;
+mod holds;
 mod ids;
 mod maintenance;
 mod moves;
@@ -58,9 +60,11 @@ impl Gateway {
         port::Port::new(self.0.clone(), listener, service, health)
     }
 
-    /// Does the background work for queues. It never returns, and may be dropped at any time.
+    /// Does the background work for queues, and applies the default retention. It never returns,
+    /// and may be dropped at any time.
     pub(crate) async fn maintain(&self) {
-        tokio::join!(maintenance::run(&self.0.broker), moves::run(&self.0));
+        let broker = &self.0.broker;
+        tokio::join!(maintenance::run(broker), default_retention::run(broker), moves::run(&self.0));
     }
 
     /// Ends the long polls, rejects new operations, and waits for the others.

@@ -6,13 +6,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::encode::{Encoder, Kind, label};
-use super::queues::{QueueSnapshot, queues};
+use super::queues::{DeadLettersSnapshot, QueueSnapshot, queues};
 
 /// Consumer groups at a look.
 #[derive(Clone, Debug, Default)]
 pub struct GroupsSnapshot {
     /// The groups that this broker coordinates.
     pub groups: Vec<GroupSnapshot>,
+    /// The dead-letter topics that have a replica on this broker.
+    pub dead_letters: Vec<DeadLettersSnapshot>,
     /// Rebalances since the start, by cause.
     pub rebalances: Vec<RebalanceSnapshot>,
 }
@@ -102,7 +104,8 @@ pub(super) fn groups(out: &mut Encoder, snapshot: &GroupsSnapshot) {
         }
     }
     sums(out, &groups);
-    queues(out, &Vec::from_iter(groups.iter().map(|(labels, it)| (&**labels, &*it.queues))));
+    let topics = Vec::from_iter(groups.iter().map(|(labels, it)| (&**labels, &*it.queues)));
+    queues(out, &topics, &snapshot.dead_letters);
     rebalances(out, &snapshot.rebalances);
 }
 

@@ -31,7 +31,7 @@ pub use device::DiskSpace;
 pub use groups::{GroupOffsetSnapshot, GroupSnapshot, GroupsSnapshot, RebalanceSnapshot};
 pub use peer_links::LinkMetrics;
 use peer_links::Links;
-pub use queues::QueueSnapshot;
+pub use queues::{DeadLettersSnapshot, QueueSnapshot};
 pub use source::{BrokerSnapshot, LogSnapshot, PartitionSnapshot, Snapshot, Source};
 pub use synod_node::topic_metrics::{Counter, TopicMetrics, TopicsMetrics};
 pub use values::{Gauge, Histogram};

@@ -27,6 +27,19 @@ pub struct QueueSnapshot {
     pub blocked: u64,
 }
 
+/// A dead-letter topic that no queue reads. No coordinator knows it, so its leaders report it.
+#[derive(Clone, Debug)]
+pub struct DeadLettersSnapshot {
+    /// The first of the queues that write to it.
+    pub queue: String,
+    /// The topic.
+    pub topic: Arc<str>,
+    /// Dead letters that retention has deleted.
+    pub expired: u64,
+}
+
+const EXPIRED: &str = "synod_queue_expired_total";
+
 type Family = (&'static str, Kind, &'static str, fn(&QueueSnapshot) -> f64);
 
 pub(super) const FAMILIES: [Family; 8] = [
@@ -58,7 +71,7 @@ pub(super) const FAMILIES: [Family; 8] = [
         |it| it.dead as f64,
     ),
     (
-        "synod_queue_expired_total",
+        EXPIRED,
         Kind::Counter,
         "Records that were deleted, or became too old, before a share group finished them.",
         |it| it.expired as f64,
@@ -71,13 +84,21 @@ pub(super) const FAMILIES: [Family; 8] = [
     ),
 ];
 
-pub(super) fn queues(out: &mut Encoder, groups: &[(&str, &[QueueSnapshot])]) {
+pub(super) fn queues(
+    out: &mut Encoder,
+    groups: &[(&str, &[QueueSnapshot])],
+    dead_letters: &[DeadLettersSnapshot],
+) {
     for (name, kind, help, pick) in FAMILIES {
         out.family(name, kind, help);
         for (labels, queues) in groups {
             for queue in *queues {
                 out.sample(&format!("{labels},{}", label("topic", &queue.topic)), pick(queue));
             }
+        }
+        for letters in dead_letters.iter().filter(|_| name == EXPIRED) {
+            let labels = [label("consumergroup", &letters.queue), label("topic", &letters.topic)];
+            out.sample(&labels.join(","), letters.expired);
         }
     }
 }

@@ -183,6 +183,7 @@ fn groups() -> GroupsSnapshot {
                 }],
             },
         ],
+        dead_letters: Vec::new(),
         rebalances: vec![RebalanceSnapshot { cause: "joined", count: 3, seconds: 0.25 }],
     }
 }

@@ -15,7 +15,8 @@ use super::lags::Lags;
 use crate::broker::Broker;
 use crate::clock;
 use crate::metrics::{
-    GroupOffsetSnapshot, GroupSnapshot, GroupsSnapshot, QueueSnapshot, RebalanceSnapshot,
+    DeadLettersSnapshot, GroupOffsetSnapshot, GroupSnapshot, GroupsSnapshot, QueueSnapshot,
+    RebalanceSnapshot,
 };
 
 /// Committed offsets whose lag in seconds one scrape looks up: each may read from the disk.
@@ -42,7 +43,21 @@ pub(super) fn groups(broker: &Broker, image: &MetadataImage, lags: &Lags) -> Gro
         let seconds = counter.paused_ms() as f64 / 1000.0;
         RebalanceSnapshot { cause: cause.name(), count: counter.count(), seconds }
     });
-    GroupsSnapshot { groups, rebalances: rebalances.into() }
+    let dead_letters = dead_letters(broker, image);
+    GroupsSnapshot { groups, dead_letters, rebalances: rebalances.into() }
+}
+
+fn dead_letters(broker: &Broker, image: &MetadataImage) -> Vec<DeadLettersSnapshot> {
+    let hosted = broker.directory().all();
+    let one_view_each = hosted.values().filter_map(|partitions| partitions.iter().next());
+    let snapshots = one_view_each.filter_map(|(_, view)| {
+        let topic = &image.topic_by_id(TopicId::of(view.key()))?.name;
+        let is_read = image.queues_reading(topic).next().is_some();
+        let queue = image.queues_using(topic).next().filter(|_| !is_read)?.name.clone();
+        let expired = view.metrics().expired_records.value();
+        Some(DeadLettersSnapshot { queue, topic: topic.clone(), expired })
+    });
+    snapshots.collect()
 }
 
 struct Look<'a> {

@@ -253,6 +253,7 @@ fn topic_config(config: &Config, options: &Options) -> TopicConfig {
     topic.compact = false;
     // No record gets this old, so only clients may delete.
     topic.retention = options.has_retention().then_some(Duration::from_secs(7 * 24 * 3600));
+    topic.has_default_retention = false;
     topic.retention_size = None;
     topic.segment_age = Duration::from_secs(1 << 40);
     topic.segment_size = options.tuning.segment_size;

@@ -35,6 +35,9 @@ pub struct Extent {
     /// Bytes of the batches.
     pub size: u64,
     pub max_timestamp: i64,
+    /// When its last batch was uploaded; 0 if that was before cluster version 10.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub uploaded_ms: i64,
 }
 
 impl Extent {

@@ -21,7 +21,9 @@ pub(crate) fn topic_config() -> TopicConfig {
     let topic = TopicImage::metadata_log();
     let statics = StaticConfigs::new(&Config::default()).expect("defaults");
     let image = MetadataImage::default();
-    TopicConfig::new(&topic, &ConfigView { image: &image, statics: &statics, broker: BrokerId(1) })
+    let view = ConfigView { image: &image, statics: &statics, broker: BrokerId(1) };
+    // A partition applies only a chosen retention by itself.
+    TopicConfig { has_default_retention: false, ..TopicConfig::new(&topic, &view) }
 }
 
 pub(super) fn batch(records: &[&str], stamp: ProducerStamp) -> Batch {

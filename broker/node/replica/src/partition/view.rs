@@ -51,6 +51,7 @@ pub struct PartitionView {
     corrupt_count: AtomicU64,
     retention_floor: AtomicU64,
     backup_floor: AtomicU64,
+    old_end: AtomicU64,
     /// Bytes from producers and to consumers since the last report to the controller.
     traffic: AtomicU64,
     fence: ArcSwapOption<Fence>,
@@ -91,6 +92,7 @@ impl PartitionView {
             corrupt_count: AtomicU64::new(0),
             retention_floor: AtomicU64::new(u64::MAX),
             backup_floor: AtomicU64::new(u64::MAX),
+            old_end: AtomicU64::new(0),
             traffic: AtomicU64::new(0),
             fence: ArcSwapOption::empty(),
             schedule: ArcSwapOption::empty(),
@@ -301,6 +303,17 @@ impl PartitionView {
     pub fn set_unsaved(&self, offsets: Range<u64>) {
         let floor = if offsets.is_empty() { u64::MAX } else { offsets.start };
         self.backup_floor.store(floor, Ordering::Relaxed);
+    }
+
+    /// Reports the end of the records that are older than the default retention. The broker deletes
+    /// them when it has found that no queue needs them.
+    pub fn set_old_end(&self, end: u64) {
+        self.old_end.store(end, Ordering::Relaxed);
+    }
+
+    /// The end that was [reported](Self::set_old_end) since the last call, or 0.
+    pub fn take_old_end(&self) -> u64 {
+        self.old_end.swap(0, Ordering::Relaxed)
     }
 
     /// The long polls of this partition.

@@ -32,6 +32,8 @@ impl Coordinator {
                 self.update(group, reply, move |state| copied::copy(state, copy, epoch, &image));
             }
             StateRequest::Peek(PeekState { key }, reply) => {
+                // As for a snapshot: the records that this state has finished may be deleted next.
+                self.shown.set(Some(self.overview()));
                 let facts = self.state().group(&key.group);
                 reply.send(Ok(facts.and_then(|it| it.whole_state(key.partition_key()))));
             }

@@ -83,14 +83,26 @@ impl Partition {
         };
     }
 
-    /// The first offset that the disk must keep. Services also read from the object store.
-    fn retention_floor(&self) -> u64 {
+    /// Drops the oldest segments that are beyond a chosen limit, and reports those that are older
+    /// than the default retention.
+    fn apply_retention(&mut self, now_ms: i64) -> Result<(), PartitionError> {
         let view = &self.view;
-        if view.uses_tiering() && !is_planted(PlantedBug::TrimmedBeforeUpload) {
-            view.tiered_end()
-        } else {
-            view.retention_floor().min(self.archive_floor)
+        // The object store keeps the records of a tiered partition, and services also read there.
+        let is_tiered = view.uses_tiering() && !is_planted(PlantedBug::TrimmedBeforeUpload);
+        let floor = match is_tiered {
+            true => view.tiered_end(),
+            false => view.retention_floor().min(self.archive_floor),
+        };
+        let upto = self.replica.decided_end().min(floor);
+        let mut expired_end = self.log.expired_end(now_ms, upto);
+        if view.config().has_default_retention && !is_tiered {
+            view.set_old_end(expired_end.take().unwrap_or(0));
         }
+        let Some(start) = expired_end.max(self.log.surplus_end(upto)) else { return Ok(()) };
+        if !is_tiered {
+            view.metrics().expired_records.add(start - self.log.start());
+        }
+        self.advance_start(start)
     }
 
     /// Changes when writes count as durable. Writes that were reported as durable remain so.
@@ -184,10 +196,7 @@ impl Partition {
         }
         let retain = std::mem::take(&mut self.missed_retention);
         if retain && self.is_ready() && self.log.is_loaded() {
-            let upto = self.replica.decided_end().min(self.retention_floor());
-            if let Some(start) = self.log.retention_start(now_ms, upto) {
-                self.advance_start(start)?;
-            }
+            self.apply_retention(now_ms)?;
             // Replicate the log start offset to the followers, and so to the next leader. If that
             // fails now, the next retention check repeats it.
             let _ = self.replica.handle_delete(self.log.start());
@@ -239,6 +248,7 @@ pub fn log_config(topic: &TopicConfig, broker: &Config) -> LogConfig {
         segment_size: at_least_one(topic.segment_size),
         segment_ms: Some(ms(segment_age)),
         retention_ms: retention.filter(|_| topic.delete).map(ms),
+        retains_from_append: topic.has_default_retention && retention == topic.retention,
         retention_size: retention_size.filter(|_| topic.delete),
         index_interval_size: at_least_one(topic.index_interval_size),
         producer_expiration_ms: ms(topic.producer_expiration),
