@@ -52,7 +52,8 @@ pub(super) fn lowered(
     changes: &[ConfigChange],
 ) -> Option<Limits> {
     let mut values = values(topic);
-    let before = limits(&values);
+    let mut before = limits(&values);
+    let had_chosen_age = has_chosen_age(&values);
     for change in changes {
         match change {
             ConfigChange::Set(name, value) => values.insert((name, level as i8), value),
@@ -61,6 +62,10 @@ pub(super) fn lowered(
         };
     }
     let after = limits(&values);
+    if !had_chosen_age && has_chosen_age(&values) {
+        // The default retention has kept unfinished jobs and imported records of any age.
+        before.age_ms = None;
+    }
     let lower = |old: Option<i64>, new: Option<i64>| new.filter(|_| old.is_none() || new < old);
     let (age_ms, bytes) = (lower(before.age_ms, after.age_ms), lower(before.bytes, after.bytes));
     let is_tiered = before.is_tiered;
@@ -75,6 +80,10 @@ type Values<'a> = BTreeMap<(&'a str, i8), &'a str>;
 /// `None` if the described topic has no limit.
 pub(super) fn current(topic: &[Described]) -> Option<Limits> {
     Some(limits(&values(topic))).filter(|it| it.age_ms.is_some() || it.bytes.is_some())
+}
+
+fn has_chosen_age(values: &Values<'_>) -> bool {
+    values.keys().any(|(name, _)| AGE.iter().any(|it| it.0 == *name))
 }
 
 fn values(topic: &[Described]) -> Values<'_> {
