@@ -170,8 +170,8 @@ fn later_backup_uploads_only_new_records_and_deleting_all_frees_the_store() {
     assert_eq!(cli.records("t"), second);
     cli.run("backup create fourth --wait");
     cli.run("backup delete second third fourth");
-    let kept = ["/markers/", "/claims/", "/cleanup/"];
-    until(|| store.objects("").len() == 3 && kept.iter().all(|it| store.objects(it).len() == 1));
+    let kept = ["/markers/", "/claims/", "/cleanup/", "/fence/"];
+    until(|| store.objects("").len() == 4 && kept.iter().all(|it| store.objects(it).len() == 1));
 }
 
 #[test]
