@@ -39,7 +39,8 @@ impl Core {
     /// Builds a promise for a peer whose decided end is `their_decided_end`. It is valid once every
     /// write issued so far is synced.
     pub(crate) fn promise(&self, their_decided_end: u64) -> Promise {
-        let known = self.log.decided_end().min(their_decided_end);
+        // With the round of the last batch that both know, the peer can compare the decided logs.
+        let known = self.log.decided_end().min(their_decided_end).saturating_sub(1);
         let denied = self.planted(PlantedBug::FaultyDenied);
         Promise {
             ballot: self.promised,
@@ -105,6 +106,9 @@ impl Core {
             self.send_accepted(None);
             return Ok(());
         }
+        if self.lacks_protected(&message) {
+            return Err(InputError::Diverged);
+        }
         if covered == message.adopted_end && self.log.decided_end() > covered {
             return Err(InputError::ContradictsDecided);
         }
@@ -127,6 +131,18 @@ impl Core {
             self.send_after(ballot.node, Message::Copied(copied), self.writes.barrier());
         }
         Ok(())
+    }
+
+    /// Whether the adopted log provably lacks a batch that this replica holds as decided.
+    fn lacks_protected(&self, message: &Adopt) -> bool {
+        let log = &self.log;
+        // A log that was restarted beyond the adopted end has nothing to lose.
+        let is_shorter = log.protected_end() > message.adopted_end.max(log.start());
+        // At the leader's log start, `prev_round` may be the round of the batch that begins there.
+        let prev_round = message.prev_round.filter(|_| message.from > message.log_start);
+        (is_shorter && self.accepted_ballot != message.ballot)
+            || prev_round.is_some_and(|round| log.contradicts(message.from - 1, round))
+            || message.batches.iter().any(|batch| log.contradicts(batch.base, batch.round))
     }
 
     /// Completes an adoption once the local log contains the leader's log up to `end`.

@@ -110,6 +110,10 @@ pub struct Durable {
     /// An end known to be decided, if the runtime kept one (0 if not). Taken as no less than
     /// `log_start` and no more than `log_end`.
     pub decided_end: u64,
+    /// An end that an earlier incarnation knew to be decided (0 if none was kept). Unlike
+    /// `decided_end`, it only protects the log: the replica reports
+    /// [`Diverged`](crate::InputError::Diverged) rather than truncate below it.
+    pub protected_end: u64,
     /// Round history of the log, oldest first: at which offset each round begins. The first entry
     /// covers `log_start`, or the offset before it if that is still known.
     pub rounds: Vec<RoundStart>,

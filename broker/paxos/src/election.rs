@@ -32,12 +32,23 @@ pub struct ElectionConfig {
     pub jitter_ticks: u32,
     /// Source of the randomness.
     pub seed: u64,
+    /// Rounds that the first campaign leaves out. If this is random, a member whose disk was rolled
+    /// back is unlikely to lead a round a second time.
+    pub skipped_rounds: u32,
 }
 
 impl ElectionConfig {
     /// Default settings: a heartbeat every 2 ticks, a timeout of 10 and jitter of up to 12.
     pub fn new(node: NodeId, set: ReplicaSet, seed: u64) -> ElectionConfig {
-        ElectionConfig { node, set, heartbeat_ticks: 2, timeout_ticks: 10, jitter_ticks: 12, seed }
+        ElectionConfig {
+            node,
+            set,
+            heartbeat_ticks: 2,
+            timeout_ticks: 10,
+            jitter_ticks: 12,
+            seed,
+            skipped_rounds: 0,
+        }
     }
 }
 
@@ -261,7 +272,7 @@ impl Election {
         let voters = self.config.set.voters();
         let count = voters.len() as u32;
         let Some(turn) = voters.iter().position(|voter| *voter == self.config.node) else { return };
-        let next = self.round + 1;
+        let next = self.round + 1 + std::mem::take(&mut self.config.skipped_rounds);
         let round = next + (turn as u32 + count - next % count) % count;
         self.round = round;
         self.campaign_tick = None;

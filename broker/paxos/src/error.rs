@@ -65,8 +65,8 @@ impl fmt::Display for LeaderAssignmentError {
 
 impl Error for LeaderAssignmentError {}
 
-/// Why an input was dropped as malformed. The sender is buggy or malicious; the replica's state did
-/// not change.
+/// Why an input was dropped. Unless the replica has diverged, the sender is buggy or malicious. The
+/// replica's log and promises did not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InputError {
     /// The message's ballot belongs to another node than its sender.
@@ -75,10 +75,13 @@ pub enum InputError {
     MalformedBatches,
     /// The offsets or ballots in a promise are inconsistent.
     MalformedPromise,
-    /// Applying the message would overwrite decided batches, so two different values would be
-    /// chosen. This cannot happen while every replica retains its promises and accepted batches.
-    /// The replica rejects the message and keeps its log.
+    /// The message does not fit the replica's decided batches, and may be stale. The replica
+    /// rejects the message and keeps its log.
     ContradictsDecided,
+    /// A quorum continues with a log that lacks batches which this replica holds as decided. That
+    /// is possible only if a replica has forgotten what it accepted, as after a rollback of its
+    /// disk. The runtime must stop this replica and keep its log, which may be the only copy.
+    Diverged,
 }
 
 impl fmt::Display for InputError {
@@ -88,6 +91,7 @@ impl fmt::Display for InputError {
             InputError::MalformedBatches => "batches are not contiguous",
             InputError::MalformedPromise => "the promise contradicts itself",
             InputError::ContradictsDecided => "the message contradicts decided records",
+            InputError::Diverged => "the other replicas lack records that are decided here",
         })
     }
 }

@@ -70,6 +70,9 @@
 //!    [`heartbeat_ticks`](ReplicaConfig::heartbeat_ticks) to 0 and report contact between nodes by
 //!    [`handle_contact`](Replica::handle_contact).
 //! 10. **Identity.** A node that lost its disk is a new node: it must not vote under its old id.
+//!     If a rollback of a disk goes unnoticed, a replica that has the lost batches reports
+//!     [`InputError::Diverged`], and must be stopped. [`Durable::protected_end`] extends that
+//!     protection over restarts.
 //!
 //! # The main loop
 //!

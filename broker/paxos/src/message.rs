@@ -114,11 +114,17 @@ pub struct Promise {
     pub decided_end: u64,
     /// The sender's durable deleted end.
     pub deleted_end: u64,
-    /// Round history from the lesser of the two decided ends on, oldest first.
+    /// Round history from the last batch that both sides know to be decided, oldest first.
     pub rounds: Vec<RoundStart>,
 }
 
 impl Promise {
+    /// The round of the sender's batch at `offset`, if the promise shows it.
+    pub(crate) fn round_at(&self, offset: u64) -> Option<u32> {
+        let start = self.rounds.iter().rfind(|start| start.base <= offset)?;
+        (self.log_start..self.durable_end).contains(&offset).then_some(start.round)
+    }
+
     /// Whether the fields are consistent with each other.
     pub(crate) fn is_valid(&self) -> bool {
         self.accepted_ballot <= self.ballot

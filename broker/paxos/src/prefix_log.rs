@@ -15,6 +15,8 @@ pub(crate) struct PrefixLog {
     start: u64,
     end: u64,
     decided_end: u64,
+    /// See [`Durable::protected_end`]. At most `end`.
+    protected_end: u64,
     faulty_end: Option<u64>,
     history: RoundHistory,
 }
@@ -27,6 +29,7 @@ impl PrefixLog {
             start,
             end,
             decided_end: durable.decided_end.clamp(start, end),
+            protected_end: durable.protected_end.min(end),
             faulty_end: durable.faulty_end.filter(|faulty_end| *faulty_end > end),
             history: RoundHistory::from_starts(&durable.rounds, end),
         }
@@ -42,6 +45,17 @@ impl PrefixLog {
 
     pub(crate) fn decided_end(&self) -> u64 {
         self.decided_end
+    }
+
+    /// End of the batches that this or an earlier incarnation has known to be decided.
+    pub(crate) fn protected_end(&self) -> u64 {
+        self.protected_end.max(self.decided_end)
+    }
+
+    /// Whether this log has a protected batch at `offset` that is of another round than `round`.
+    pub(crate) fn contradicts(&self, offset: u64, round: u32) -> bool {
+        (self.start..self.protected_end()).contains(&offset)
+            && self.history.round_at(offset).is_some_and(|own| own != round)
     }
 
     pub(crate) fn faulty_end(&self) -> Option<u64> {
@@ -85,6 +99,7 @@ impl PrefixLog {
     pub(crate) fn truncate(&mut self, end: u64) {
         assert!(self.decided_end <= end && end <= self.end, "truncation of decided offsets");
         self.end = end;
+        self.protected_end = self.protected_end.min(end);
         self.faulty_end = None;
         self.history.truncate(end);
     }
@@ -100,6 +115,7 @@ impl PrefixLog {
         self.start = at;
         self.end = at;
         self.decided_end = at;
+        self.protected_end = 0;
         self.history.clear();
     }
 

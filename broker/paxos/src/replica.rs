@@ -391,7 +391,7 @@ impl Replica {
         let core = &mut self.core;
         match (&mut self.proposer, message) {
             (Proposer::Phase1(phase), Message::Promise(promise)) => {
-                let outcome = phase.handle_promise(core, from, promise);
+                let outcome = phase.handle_promise(core, from, promise)?;
                 self.conclude(outcome);
             }
             (Proposer::Phase1(phase), Message::Entries(entries)) => {
@@ -518,6 +518,12 @@ impl Replica {
     /// First offset not known to be decided.
     pub fn decided_end(&self) -> u64 {
         self.core.log.decided_end()
+    }
+
+    /// End of the batches that this or an [earlier incarnation](Durable::protected_end) has known
+    /// to be decided. The replica never truncates them.
+    pub fn protected_end(&self) -> u64 {
+        self.core.log.protected_end()
     }
 
     /// Offset before which all records are deleted and may be trimmed; it can exceed the log end.

@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! header   0  8  "SYNODJNL"            frame   0  4  "SJF1"
-//!          8  4  format, now 1                 4  4  CRC-32 of the rest, see below
+//!          8  4  format, 1 or 2                4  4  CRC-32 of the rest, see below
 //!         12  4  node id                       8  4  size of the payload
 //!         16 16  cluster id                   12  4  CRC-32 of the frame before
 //!         32  8  generation                   16  8  sequence number, from 1
@@ -21,8 +21,9 @@
 use super::record::{JournalRecord, take, take_u32, take_u64};
 use crate::identity::{ClusterId, Identity};
 
-/// The format that this build writes, and the newest that it reads.
-pub(super) const FORMAT: u32 = 1;
+/// The newest format that this build reads. A journal has format 1 until a record needs a newer
+/// one, so that older releases can read it for as long as possible.
+pub(super) const FORMAT: u32 = 2;
 
 /// Size of one header copy: a sector, so that no write tears both.
 pub(super) const HEADER_SIZE: usize = 512;
@@ -45,6 +46,7 @@ const _: () = assert!(HEADER_CHECKED + size_of::<u32>() <= HEADER_SIZE, "header 
 /// The file header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Header {
+    pub(super) format: u32,
     pub(super) identity: Identity,
     pub(super) generation: u64,
 }
@@ -62,7 +64,7 @@ impl Header {
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut copy = Vec::with_capacity(2 * HEADER_SIZE);
         copy.extend_from_slice(MAGIC);
-        copy.extend_from_slice(&FORMAT.to_le_bytes());
+        copy.extend_from_slice(&self.format.to_le_bytes());
         copy.extend_from_slice(&self.identity.node_id.to_le_bytes());
         copy.extend_from_slice(&self.identity.cluster_id.0);
         copy.extend_from_slice(&self.generation.to_le_bytes());
@@ -102,16 +104,17 @@ fn read_format(mut copy: &[u8]) -> Option<u32> {
 }
 
 fn read_header(copy: &[u8]) -> Option<Header> {
-    if read_format(copy)? != FORMAT {
-        return None;
-    }
+    let format = read_format(copy).filter(|format| (1..=FORMAT).contains(format))?;
     let mut fields = copy.get(12..)?;
     let node_id = take_u32(&mut fields)?;
     let cluster_id = ClusterId(take(&mut fields)?);
     let generation = take_u64(&mut fields)?;
     let crc = take_u32(&mut fields)?;
-    (crc == crc32fast::hash(&copy[..HEADER_CHECKED]))
-        .then_some(Header { identity: Identity { cluster_id, node_id }, generation })
+    (crc == crc32fast::hash(&copy[..HEADER_CHECKED])).then_some(Header {
+        format,
+        identity: Identity { cluster_id, node_id },
+        generation,
+    })
 }
 
 /// A frame's place in the checksum chain.

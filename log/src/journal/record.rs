@@ -7,6 +7,7 @@
 //! kind 4  forget       key
 //! kind 5  incarnation  number
 //! kind 6  closed
+//! kind 7  decided      key, decided end; from format 2 on
 //! ```
 //!
 //! A kind is one byte; a key is 16 bytes of topic id and a `u32`; rounds and nodes are `u32`, the
@@ -58,6 +59,13 @@ pub enum JournalRecord {
         /// First offset that may still be read.
         offset: u64,
     },
+    /// The replica knows that its synced log is decided up to this offset.
+    Decided {
+        /// The partition.
+        key: PartitionKey,
+        /// First offset that is not known to be decided.
+        end: u64,
+    },
     /// The partition was removed from this node. Discards all its earlier records.
     Forget {
         /// The partition.
@@ -77,16 +85,22 @@ impl JournalRecord {
             Self::Vow { key, .. }
             | Self::Mark { key, .. }
             | Self::Start { key, .. }
+            | Self::Decided { key, .. }
             | Self::Forget { key } => Some(*key),
             Self::Incarnation(_) | Self::Closed => None,
         }
+    }
+
+    /// The oldest format of the journal that has this kind of record.
+    pub(super) fn format(&self) -> u32 {
+        if matches!(self, Self::Decided { .. }) { 2 } else { 1 }
     }
 
     /// Bytes that [`JournalRecord::encode`] appends.
     pub(super) fn encoded_size(&self) -> usize {
         match self {
             Self::Vow { .. } => 1 + 20 + 16,
-            Self::Mark { .. } | Self::Start { .. } => 1 + 20 + 8,
+            Self::Mark { .. } | Self::Start { .. } | Self::Decided { .. } => 1 + 20 + 8,
             Self::Forget { .. } => 1 + 20,
             Self::Incarnation(_) => 1 + 8,
             Self::Closed => 1,
@@ -102,6 +116,7 @@ impl JournalRecord {
             Self::Forget { .. } => 4,
             Self::Incarnation(_) => 5,
             Self::Closed => 6,
+            Self::Decided { .. } => 7,
         };
         out.push(kind);
         if let Some(key) = self.key() {
@@ -116,6 +131,7 @@ impl JournalRecord {
             }
             Self::Mark { durable_end: number, .. }
             | Self::Start { offset: number, .. }
+            | Self::Decided { end: number, .. }
             | Self::Incarnation(number) => out.extend_from_slice(&number.to_le_bytes()),
             Self::Forget { .. } | Self::Closed => {}
         }
@@ -138,6 +154,7 @@ impl JournalRecord {
             4 => Self::Forget { key: take_key(bytes)? },
             5 => Self::Incarnation(take_u64(bytes)?),
             6 => Self::Closed,
+            7 => Self::Decided { key: take_key(bytes)?, end: take_u64(bytes)? },
             _ => return None,
         })
     }
@@ -180,6 +197,7 @@ mod tests {
             JournalRecord::Vow { key, vow: promise },
             JournalRecord::Mark { key, durable_end: u64::MAX },
             JournalRecord::Start { key, offset: 1 << 40 },
+            JournalRecord::Decided { key, end: 1 << 41 },
             JournalRecord::Forget { key },
             JournalRecord::Incarnation(3),
             JournalRecord::Closed,
@@ -195,6 +213,6 @@ mod tests {
             }
         }
         assert_eq!(JournalRecord::decode(&mut &[0u8; 64][..]), None);
-        assert_eq!(JournalRecord::decode(&mut &[7u8; 64][..]), None);
+        assert_eq!(JournalRecord::decode(&mut &[8u8; 64][..]), None);
     }
 }

@@ -15,6 +15,8 @@ pub struct PartitionDurable {
     pub mark: u64,
     /// Everything before this offset is deleted, whether or not the log was trimmed so far.
     pub start: u64,
+    /// The last decided end that the replica recorded; 0 if there is none.
+    pub decided_end: u64,
 }
 
 impl PartitionDurable {
@@ -24,9 +26,11 @@ impl PartitionDurable {
         assert!(self.vow.is_none_or(is_kept), "accepted ballot above the promised one");
         let promise = self.vow.map(|promise| JournalRecord::Vow { key, vow: promise });
         let start = (self.start > 0).then_some(JournalRecord::Start { key, offset: self.start });
+        let end = self.decided_end;
+        let decided = (end > 0).then_some(JournalRecord::Decided { key, end });
         // Always a mark, so that a partition with nothing else stays known.
         let mark = JournalRecord::Mark { key, durable_end: self.mark };
-        promise.into_iter().chain(start).chain([mark])
+        promise.into_iter().chain(start).chain(decided).chain([mark])
     }
 }
 
@@ -83,6 +87,7 @@ impl State {
                 let start = &mut self.edit(key, undo).start;
                 *start = offset.max(*start);
             }
+            JournalRecord::Decided { key, end } => self.edit(key, undo).decided_end = end,
             JournalRecord::Forget { key } => undo.push((key, self.partitions.remove(&key))),
             JournalRecord::Incarnation(number) => {
                 if number <= self.incarnation {
@@ -111,7 +116,7 @@ impl State {
 
     /// Bytes that [`State::records`] take at most, for deciding about a rewrite.
     pub(super) fn live_size(&self) -> u64 {
-        const PER_PARTITION: u64 = 37 + 29 + 29;
+        const PER_PARTITION: u64 = 37 + 29 + 29 + 29;
         9 + self.partitions.len() as u64 * PER_PARTITION
     }
 }
@@ -161,6 +166,7 @@ mod tests {
             promise(3, 2),
             JournalRecord::Mark { key: key(0), durable_end: 10 },
             JournalRecord::Start { key: key(0), offset: 4 },
+            JournalRecord::Decided { key: key(0), end: 8 },
             JournalRecord::Start { key: key(1), offset: 5 },
             JournalRecord::Mark { key: key(2), durable_end: 0 },
             JournalRecord::Forget { key: key(1) },

@@ -107,7 +107,7 @@ impl JournalStore {
         identity: Identity,
         sizes: Sizes,
     ) -> io::Result<()> {
-        let header = Header { identity, generation: 1 };
+        let header = Header { format: 1, identity, generation: 1 };
         write_fresh(storage, path, header, &State::default(), sizes).map(drop)
     }
 
@@ -251,7 +251,7 @@ impl JournalStore {
         self.failed.as_ref()
     }
 
-    /// Prepares space for a write of these records.
+    /// Prepares the file for a write of these records: its format, and space.
     ///
     /// # Errors
     /// `DiskFull`, `TooLarge`, `Failed`.
@@ -259,6 +259,12 @@ impl JournalStore {
         let size = payload_size(records);
         if size > MAX_PAYLOAD_SIZE {
             return Err(JournalError::TooLarge { size, limit: MAX_PAYLOAD_SIZE });
+        }
+        let format = records.iter().map(JournalRecord::format).max();
+        if let Some(format) = format.filter(|format| *format > self.header.format) {
+            // An older release would take the unknown records for corruption.
+            self.refuse_if_failed()?;
+            self.rewrite(format)?;
         }
         self.reserve(2 * (FRAME_PREFIX_SIZE + size) as u64 + FRAME_PREFIX_SIZE as u64)
     }
@@ -328,7 +334,7 @@ impl JournalStore {
         if !self.wants_rewrite() {
             return Ok(());
         }
-        match self.rewrite() {
+        match self.rewrite(self.header.format) {
             Err(JournalError::DiskFull) => {
                 self.rewrite_again_at = self.position + self.sizes.rewrite_min_size;
                 tracing::warn!(
@@ -347,11 +353,14 @@ impl JournalStore {
             && self.position > REWRITE_FACTOR * rewritten
     }
 
-    fn rewrite(&mut self) -> Result<(), JournalError> {
-        let header = Header { generation: self.header.generation + 1, ..self.header };
+    fn rewrite(&mut self, format: u32) -> Result<(), JournalError> {
+        let header = Header { format, generation: self.header.generation + 1, ..self.header };
         match write_fresh(&*self.storage, &self.path, header, &self.state, self.sizes) {
             Ok(fresh) => {
-                assert!(fresh.position < self.position, "a rewrite makes a journal shorter");
+                assert!(
+                    fresh.position < self.position || format > self.header.format,
+                    "a rewrite makes a journal shorter"
+                );
                 tracing::debug!(
                     before = self.position,
                     after = fresh.position,

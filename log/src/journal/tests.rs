@@ -403,11 +403,11 @@ fn foreign_newer_and_headerless_files_get_distinct_errors() {
     }
     let mut newer = content.clone();
     for copy in [0, HEADER_SIZE] {
-        newer[copy + 8] = 2;
+        newer[copy + 8] = 3;
     }
     assert!(matches!(
         open_content(&newer),
-        Err(JournalOpenError::NewerFormat { found: 2, supported: 1 })
+        Err(JournalOpenError::NewerFormat { found: 3, supported: 2 })
     ));
     for size in [0, 1, HEADER_SIZE - 1] {
         assert!(matches!(open_content(&content[..size]), Err(JournalOpenError::BadHeader)));
@@ -435,7 +435,7 @@ fn report_shows_whether_the_last_shutdown_was_clean() {
 /// Random bytes would fail the checksum, so these frames have valid checksums and random payloads.
 #[test]
 fn frames_with_arbitrary_payloads_are_applied_or_rejected() {
-    let header = Header { identity: OWNER, generation: 5 };
+    let header = Header { format: 1, identity: OWNER, generation: 5 };
     let (mut opened, mut refused) = (0, 0);
     for seed in 0..3000 {
         let mut choices = Choices(seed);

@@ -295,3 +295,22 @@ fn write_golden(disk: &MemoryStorage, path: &Path) {
     store.write(&[JournalRecord::Start { key: key(1), offset: 77 }]).unwrap();
     store.close().unwrap();
 }
+
+/// Release 0.4.0 reads only format 1, and a broker may be rolled back to it.
+#[test]
+fn journal_keeps_format_1_until_it_gets_a_decided_end() {
+    let (disk, path) = (MemoryStorage::new(1), Path::new("/journal"));
+    let open = || JournalStore::open(Arc::new(disk.clone()), path, OWNER).unwrap().0;
+    let format = || disk.content(path).unwrap()[8];
+    JournalStore::create(&disk, path, OWNER).unwrap();
+    let mut store = open();
+    store.write(&[promise(0, 8), mark(0, 4)]).unwrap();
+    assert_eq!(format(), 1);
+    let progress = store.progress();
+    store.write(&[JournalRecord::Decided { key: key(0), end: 3 }]).unwrap();
+    assert!(store.progress() > progress);
+    disk.crash();
+    assert_eq!(format(), 2);
+    let known = open().partitions()[&key(0)];
+    assert_eq!((known.vow.unwrap().promised.round, known.mark, known.decided_end), (8, 4, 3));
+}

@@ -35,6 +35,8 @@ pub(crate) struct Phase1 {
     promise_write: WriteId,
     /// The latest promise of every member. Those of observers do not count towards a quorum.
     promises: BTreeMap<NodeId, Promise>,
+    /// Members whose logs contradict the batches that are decided here. Their promises are ignored.
+    diverged: BTreeSet<NodeId>,
     /// Set once the best log is chosen. Changes only if the source stops responding.
     source: Option<Source>,
     /// Earlier sources that did not answer.
@@ -57,6 +59,7 @@ impl Phase1 {
             set,
             promise_write,
             promises: BTreeMap::new(),
+            diverged: BTreeSet::new(),
             source: None,
             silent: BTreeSet::new(),
             active_tick: core.tick,
@@ -109,12 +112,23 @@ impl Phase1 {
         core: &mut Core,
         from: NodeId,
         promise: Promise,
-    ) -> Outcome {
-        if !self.set.members().any(|node| node == from) {
-            return Outcome::Waiting;
+    ) -> Result<Outcome, InputError> {
+        if !self.set.members().any(|node| node == from) || self.diverged.contains(&from) {
+            return Ok(Outcome::Waiting);
         }
-        self.promises.insert(from, promise);
-        self.choose(core)
+        let diverged_count = self.diverged.len();
+        if differs_below(core, &promise, promise.decided_end) {
+            self.diverged.insert(from);
+        } else {
+            self.promises.insert(from, promise);
+        }
+        let outcome = self.choose(core);
+        if outcome != Outcome::Waiting || self.diverged.len() == diverged_count {
+            return Ok(outcome);
+        }
+        // The history that a quorum shares continues. If that is not this one, this replica stops.
+        let is_outvoted = self.set.is_blocking(|node| self.diverged.contains(&node));
+        Err(if is_outvoted { InputError::Diverged } else { InputError::ContradictsDecided })
     }
 
     /// Picks the best log and starts to adopt it, once a quorum has promised.
@@ -124,6 +138,14 @@ impl Phase1 {
         }
         let Some(best) = self.best(core) else { return Outcome::Waiting };
         let promise = self.promises[&best].clone();
+        let protected_end = core.log.protected_end();
+        if promise.durable_end < protected_end || differs_below(core, &promise, protected_end) {
+            // The best log must contain every decided batch, so a replica has forgotten what it
+            // accepted. The other replicas may still form a quorum with this one.
+            self.promises.remove(&best);
+            self.diverged.insert(best);
+            return self.choose(core);
+        }
         self.source = Some(Source { node: best, end: promise.durable_end });
         self.active_tick = core.tick;
         if best != core.node() {
@@ -147,11 +169,6 @@ impl Phase1 {
         let mut latest_first = ballots.into_iter().rev();
         let (ballot, end) =
             latest_first.find_map(|ballot| Some((ballot, self.safe_end(core, ballot)?)))?;
-        if end < core.log.decided_end() {
-            // The best log must contain every decided batch. A replica broke a promise, or lost its
-            // disk and kept its node id, so this ballot must not lead.
-            return None;
-        }
         // Prefer the local log in a tie, to avoid copying.
         let own = core.node();
         let is_best = |it: &Promise| it.accepted_ballot == ballot && it.durable_end == end;
@@ -322,6 +339,13 @@ fn claimed_end(promise: &Promise) -> u64 {
     promise.durable_end.max(promise.faulty_end.unwrap_or(0))
 }
 
+/// Whether the promiser's log provably differs below `end` from the batches that are decided here.
+/// Logs that are equal at an offset are equal before it, so the last offset is enough.
+fn differs_below(core: &Core, promise: &Promise, end: u64) -> bool {
+    let Some(last) = end.min(core.log.protected_end()).checked_sub(1) else { return false };
+    promise.round_at(last).is_some_and(|round| core.log.contradicts(last, round))
+}
+
 /// Truncates the local log to its common prefix with the best promiser's log.
 fn match_source(core: &mut Core, source: &Promise) {
     let log = &core.log;
@@ -330,7 +354,7 @@ fn match_source(core: &mut Core, source: &Promise) {
         .history()
         .divergence(log.end(), &source.rounds, source.durable_end)
         .unwrap_or(0)
-        .max(log.decided_end());
+        .max(log.protected_end());
     if common < source.log_start {
         core.restart_log(source.log_start);
     } else if common < log.end() {

@@ -152,7 +152,7 @@ fn promise_omits_rounds_that_both_sides_know_are_decided() {
         ],
         ..Durable::default()
     };
-    for (their_decided_end, expected) in [(0, 3), (10, 2), (19, 2), (25, 1), (99, 1)] {
+    for (their_decided_end, expected) in [(0, 3), (10, 3), (11, 2), (19, 2), (25, 1), (99, 1)] {
         let mut replica = Replica::new(ReplicaConfig::new(ME), durable.clone());
         let message = Prepare {
             ballot: b5(),

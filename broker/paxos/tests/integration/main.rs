@@ -2,6 +2,7 @@
 //! model checker.
 
 mod cluster;
+mod divergence;
 mod election;
 mod follower;
 mod hostile;

@@ -386,6 +386,7 @@ fn fault(
     match known.trouble {
         Some(ReplicaFault::Shortage) => Some(("disk", "out of disk space or file descriptors")),
         Some(ReplicaFault::Damaged) => Some(("damage", "corrupt")),
+        Some(ReplicaFault::Diverged) => Some(("replicas", "diverged")),
         _ if known.faulty_end.is_some() => Some(("damage", "corrupt")),
         _ if known.role == ReplicaRole::Stopped => Some(("replicas", "stopped")),
         _ => (!in_sync).then_some(("replicas", "out of sync")),

@@ -149,6 +149,8 @@ pub enum ReplicaFault {
     Shortage,
     /// Some of its records are corrupt or unreadable.
     Damaged,
+    /// It is stopped, because the other replicas lack acknowledged records that it holds.
+    Diverged,
     /// A fault that this client does not recognize.
     #[serde(other)]
     Other,

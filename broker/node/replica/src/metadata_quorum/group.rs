@@ -21,14 +21,14 @@ use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_cluster::state_log::{Now, Service};
 use synod_log::LogError;
 use synod_log::data_dir::Starts;
+use synod_log::journal::JournalRecord;
 use synod_log::key::PartitionKey;
 use synod_paxos::{
-    Ballot, Election, ElectionConfig, ElectionOutput, Message, NodeId, Prepare, Replica,
-    ReplicaConfig, Role,
+    Ballot, Election, ElectionConfig, ElectionOutput, Message, NodeId, Prepare, ReplicaConfig, Role,
 };
 
 use super::memberships::{KeepMembership, Memberships};
-use super::open::OpenedMetadata;
+use super::open::{OpenedMetadata, begin, skipped_rounds};
 use super::publish::Publish;
 use super::registering::Registering;
 use super::requests::{Controller, Requests};
@@ -37,7 +37,7 @@ use crate::host::{Host, Load, Loaded};
 use crate::messages::{
     BrokerHeartbeat, ControlMessage, HeartbeatHealth, Incarnation, LinkedPeer, PartitionMessage,
 };
-use crate::partition::{Copies, Effects, Marks, Partition, PartitionError};
+use crate::partition::{Copies, Effects, Partition, PartitionError};
 
 /// Partition of the metadata group's own log.
 pub const METADATA_KEY: PartitionKey =
@@ -89,6 +89,7 @@ impl Group {
             ElectionConfig {
                 heartbeat_ticks: HEARTBEAT_TICKS,
                 timeout_ticks: BROKER_TIMEOUT_TICKS,
+                skipped_rounds: skipped_rounds(&memberships.kept, promised, parts.seed),
                 ..ElectionConfig::new(me, memberships.kept.replica_set(), parts.seed)
             },
             promised,
@@ -412,6 +413,10 @@ impl Group {
         (!self.is_member(self.me)).then(released).or_else(|| self.registering.refusal().cloned())
     }
 
+    pub(super) fn poll_decided_record(&mut self) -> Option<JournalRecord> {
+        self.partition.poll_decided_record(self.host.service().log().state())
+    }
+
     /// Closes the metadata log.
     pub fn stop(self) -> Result<Option<(PartitionKey, u64)>, LogError> {
         self.partition.stop()
@@ -580,11 +585,4 @@ impl Group {
         // Nobody assigns the group's leader; a campaign in a stale round is followed by another.
         effects.resignations.retain(|resignation| resignation.key != METADATA_KEY);
     }
-}
-
-/// Begins the replica's incarnation.
-fn begin(opened: OpenedMetadata, config: &ReplicaConfig) -> Partition {
-    let OpenedMetadata { log, durable, view } = opened;
-    let replica = Replica::new(config.clone(), durable);
-    Partition::new(METADATA_KEY, log.into(), replica, view, Marks::BeforeAnswers)
 }

@@ -35,6 +35,7 @@ use synod_cluster::state_log::Now;
 #[cfg(any(test, feature = "simulator"))]
 pub use synod_cluster::state_log::batches::decode;
 use synod_log::LogError;
+use synod_log::journal::JournalRecord;
 use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 
@@ -163,13 +164,18 @@ impl Control {
         self.group_mut().maintain(now_ms, effects)
     }
 
+    /// See [`Partition::poll_decided_record`].
+    pub fn poll_decided_record(&mut self) -> Option<JournalRecord> {
+        self.group.poll_decided_record()
+    }
+
     /// If the replica had to stop and nothing of it is in flight: what it is to be opened again
     /// with, told once. One that found the disk full waits for space.
     pub fn poll_reopening(
         &mut self,
         has_space: impl FnOnce() -> bool,
     ) -> Option<(MetadataConfig, Past)> {
-        if !self.reopening.is_due() {
+        if !self.reopening.is_due() || self.partition().has_diverged() {
             return None;
         }
         let Ended { reason, journaled, corrupt } = self.partition().poll_ended()?;

@@ -6,15 +6,19 @@ use std::sync::Arc;
 use synod_cluster::config::Config;
 use synod_cluster::kafka_config::TopicConfig;
 use synod_cluster::limits::{HEARTBEAT_TICKS, METADATA_CHECK_QUORUM_TICKS, RESEND_TICKS};
+use synod_cluster::metadata::Membership;
 use synod_log::data_dir::DataDir;
 use synod_log::journal::{JournalError, JournalRecord, PartitionDurable};
 use synod_log::key::PartitionKey;
 use synod_log::{Log, LogConfig, LogError, bit_flip};
-use synod_paxos::{Durable, NodeId, ReplicaConfig};
+use synod_paxos::{Ballot, Durable, NodeId, Replica, ReplicaConfig};
 
 use super::METADATA_KEY;
 use crate::partition::open::check_promise;
-use crate::partition::{OpenError, PartitionView, Past, log_config, recover};
+use crate::partition::{Marks, OpenError, Partition, PartitionView, Past, log_config, recover};
+
+/// Most rounds that the first campaign of an incarnation skips.
+const MOST_SKIPPED_ROUNDS: u64 = 4096;
 
 /// How the metadata group's replica behaves.
 #[derive(Clone, Debug)]
@@ -76,4 +80,18 @@ pub fn open_metadata(
     let topic = Arc::new(config.topic.clone().into());
     let view = PartitionView::new(METADATA_KEY, 0, log.view(), topic, Arc::default());
     Ok(OpenedMetadata { log, durable, view: Arc::new(view) })
+}
+
+/// Begins the replica's incarnation.
+pub(super) fn begin(opened: OpenedMetadata, config: &ReplicaConfig) -> Partition {
+    let OpenedMetadata { log, durable, view } = opened;
+    let replica = Replica::new(config.clone(), durable);
+    Partition::new(METADATA_KEY, log.into(), replica, view, Marks::BeforeAnswers)
+}
+
+/// The rounds that a restarted voter's first campaign skips. Replicas compare logs by their rounds,
+/// so they would not notice a second history in a round that a rolled-back voter has led before.
+pub(super) fn skipped_rounds(membership: &Membership, promised: Ballot, seed: u64) -> u32 {
+    let may_repeat = promised != Ballot::ZERO && membership.voters.len() > 1;
+    if may_repeat { (seed % MOST_SKIPPED_ROUNDS) as u32 } else { 0 }
 }

@@ -13,19 +13,26 @@ pub enum ReplicaFault {
     /// Records that it should hold cannot be read.
     #[serde(rename = "damaged")]
     Corrupt,
+    /// It is stopped, because the other replicas lack records that it holds as decided.
+    Diverged,
     /// It lags behind its leader.
     Behind,
 }
 
 impl ReplicaFault {
-    pub const ALL: [ReplicaFault; 3] =
-        [ReplicaFault::ResourceExhausted, ReplicaFault::Corrupt, ReplicaFault::Behind];
+    pub const ALL: [ReplicaFault; 4] = [
+        ReplicaFault::ResourceExhausted,
+        ReplicaFault::Corrupt,
+        ReplicaFault::Diverged,
+        ReplicaFault::Behind,
+    ];
 
     /// Its name in metrics.
     pub fn name(self) -> &'static str {
         match self {
             ReplicaFault::ResourceExhausted => "shortage",
             ReplicaFault::Corrupt => "damaged",
+            ReplicaFault::Diverged => "diverged",
             ReplicaFault::Behind => "behind",
         }
     }
@@ -35,6 +42,7 @@ impl ReplicaFault {
         match self {
             ReplicaFault::ResourceExhausted => "out of disk space or file descriptors",
             ReplicaFault::Corrupt => "corrupt",
+            ReplicaFault::Diverged => "diverged",
             ReplicaFault::Behind => "lagging",
         }
     }

@@ -7,6 +7,7 @@
 //!
 //! Sans-IO except for the log's own files: slow operations (syncs, journal records, messages) are
 //! requested from the shard through [`Effects`], and their results arrive through `handle_*`.
+mod divergence;
 mod durability;
 mod effects;
 mod error;
@@ -64,7 +65,7 @@ use synod_log::data_dir::SpaceReserve;
 use synod_log::journal::{self, PartitionDurable, PersistedPromise};
 use synod_log::key::PartitionKey;
 use synod_log::{LazyLog, ProducerState};
-use synod_paxos::{Ballot, Message, NodeId, Replica, Role, WriteId};
+use synod_paxos::{Ballot, InputError, Message, NodeId, Replica, Role, WriteId};
 pub(crate) use view::ChangedTopics;
 pub use view::PartitionView;
 pub use waiters::Registration;
@@ -80,6 +81,8 @@ pub enum EndReason {
     Corrupt,
     /// A peer requested an impossible truncation: one inside a batch.
     Misled,
+    /// The other replicas lack records that are decided here. The replica is not reopened.
+    Diverged,
     /// The partition is no longer assigned to this broker.
     Left,
 }
@@ -164,6 +167,7 @@ impl Partition {
                 may_be_in_wal: false,
                 promise: (promise != PersistedPromise::default()).then_some(promise),
                 journaled_start: replica.deleted_end(),
+                decided_end: replica.protected_end(),
             },
             unreadable_from: (!readable).then_some(replica.log_end()),
             transit: OnDemand::default(),
@@ -293,10 +297,14 @@ impl Partition {
             }
         }
         self.note_received(from, &message, effects);
-        if !self.handle_repair(from, &message, effects)
-            && let Err(error) = self.replica.handle_message(from, message)
-        {
-            self.warn_of(from, &error.to_string());
+        if self.resends_other_batch(&message) {
+            self.end(EndReason::Diverged);
+        } else if !self.handle_repair(from, &message, effects) {
+            match self.replica.handle_message(from, message) {
+                Ok(()) => {}
+                Err(InputError::Diverged) => self.end(EndReason::Diverged),
+                Err(error) => self.warn_of(from, &error.to_string()),
+            }
         }
         let result = self.step(effects);
         self.transit.incoming.clear();
@@ -440,6 +448,7 @@ impl Partition {
                         "the partition was reassigned to other brokers; closing this replica"
                     )
                 }
+                EndReason::Diverged => self.log_divergence(),
                 _ => tracing::warn!(
                     %partition, ?reason,
                     "closing the replica; it is offline until the broker reopens it"

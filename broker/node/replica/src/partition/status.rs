@@ -121,6 +121,7 @@ impl Partition {
             Some(EndReason::Left) => None,
             Some(EndReason::ResourceExhausted) => Some(ReplicaFault::ResourceExhausted),
             Some(EndReason::Corrupt | EndReason::Misled) => Some(ReplicaFault::Corrupt),
+            Some(EndReason::Diverged) => Some(ReplicaFault::Diverged),
             None if self.replica.faulty_end().is_some() || !self.log.corrupt().is_empty() => {
                 Some(ReplicaFault::Corrupt)
             }

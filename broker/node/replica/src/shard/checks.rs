@@ -83,6 +83,7 @@ impl Shard {
             self.scrub();
         }
         if let Some(control) = &mut self.control {
+            self.effects.journal.extend(control.poll_decided_record());
             control.maintain(now.expiry_ms(), &mut self.effects)?;
         }
         self.hosts.maintain(&mut self.partitions, now, &mut self.effects)?;
@@ -103,7 +104,9 @@ impl Shard {
             match step {
                 Step::Maintain { key, retain } => {
                     if let Some(partition) = self.partitions.activate(&key) {
-                        partition.follow_catalog(self.reconciler.image().catalog());
+                        let image = self.reconciler.image();
+                        self.effects.journal.extend(partition.poll_decided_record(image));
+                        partition.follow_catalog(image.catalog());
                         partition.maintain(now.expiry_ms(), retain, &mut self.effects)?;
                     }
                 }

@@ -295,8 +295,13 @@ impl Shard {
             Ok(()) => {
                 for record in &records {
                     let Some(key) = record.key() else { continue };
-                    if let JournalRecord::Mark { durable_end, .. } = record {
-                        self.wal.note_mark(key, *durable_end);
+                    match record {
+                        JournalRecord::Mark { durable_end, .. } => {
+                            self.wal.note_mark(key, *durable_end);
+                        }
+                        // It must not wake an idle replica.
+                        JournalRecord::Decided { .. } => continue,
+                        _ => {}
                     }
                     if let Some((partition, effects)) = self.partition(key) {
                         partition.handle_journaled(record, effects)?;
@@ -388,6 +393,13 @@ impl Shard {
     /// Fires the services' due timers, so that requests do not wait for the next tick.
     pub fn handle_timer(&mut self, now: Now) {
         self.hosts.handle_tick(now);
+    }
+
+    /// The records that bring the journal's decided ends up to date, before [`Shard::stop`].
+    pub fn last_decided_records(&mut self) -> Vec<JournalRecord> {
+        let image = self.reconciler.image();
+        let data = self.partitions.active_mut().filter_map(|it| it.poll_decided_record(image));
+        data.chain(self.control.as_mut().and_then(Control::poll_decided_record)).collect()
     }
 
     /// Syncs and closes all partitions, without notifying peers. Returns the durability marks to

@@ -1,7 +1,7 @@
 //! Reopens replicas whose incarnation ended while the broker keeps running.
 
 use synod_cluster::limits::REOPEN_FREE_SIZE;
-use synod_cluster::metadata::TopicId;
+use synod_cluster::metadata::{TopicId, named};
 use synod_log::data_dir::{DataDir, SpacePriority};
 use synod_log::key::PartitionKey;
 
@@ -22,6 +22,9 @@ impl Shard {
             .filter_map(|partition| Some((partition.key(), partition.poll_ended()?)))
             .collect();
         for (key, Ended { reason, journaled, corrupt }) in ended {
+            if reason == EndReason::Diverged && !self.set_aside_if_reassigned(key) {
+                continue;
+            }
             if let Some(partition) = self.partitions.remove(&key) {
                 drop(partition.close());
             }
@@ -35,6 +38,7 @@ impl Shard {
                     self.reconciler.waiting.insert(key);
                 }
                 EndReason::Corrupt | EndReason::Misled | EndReason::Left => self.reopen(key),
+                EndReason::Diverged => self.release(key),
             }
         }
         if let Some(control) = &mut self.control {
@@ -51,6 +55,21 @@ impl Shard {
                 self.reopen(key);
             }
         }
+    }
+
+    /// Keeps the files of a diverged replica from being deleted with the replica. Returns true if
+    /// the partition has left this broker, and its directory is renamed.
+    fn set_aside_if_reassigned(&self, key: PartitionKey) -> bool {
+        if self.is_kept(key) {
+            return false;
+        }
+        let renamed = self.data_dir.set_partition_aside(key);
+        tracing::warn!(
+            partition = %named(key), error = renamed.as_ref().err().map(tracing::field::display),
+            "a diverged replica was reassigned; keeping its records by renaming its directory to \
+             {key}.corrupt"
+        );
+        renamed.is_ok()
     }
 }
 

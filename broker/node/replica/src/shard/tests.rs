@@ -238,7 +238,7 @@ fn mark_after_restart(images: &[Arc<MetadataImage>]) -> u64 {
     let mut shard = shard();
     let promise =
         PersistedPromise { promised: Ballot { round: 2, node: 2 }, ..PersistedPromise::default() };
-    let journaled = PartitionDurable { vow: Some(promise), mark: 9, start: 0 };
+    let journaled = PartitionDurable { vow: Some(promise), mark: 9, ..PartitionDurable::default() };
     shard.reconciler = Reconciler::new(Arc::new([(KEY, journaled)].into()), Vec::new());
     for image in images {
         shard.handle_image(image).expect("image applied");

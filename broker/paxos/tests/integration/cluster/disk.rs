@@ -169,6 +169,7 @@ impl Disk {
             log_end: self.log.end(),
             faulty_end: (self.mark > self.log.end()).then_some(self.mark),
             decided_end: 0,
+            protected_end: 0,
             deleted_end: self.deleted_end.max(self.log.start),
             rounds: self.log.rounds(),
         }

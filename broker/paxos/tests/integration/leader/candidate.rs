@@ -314,6 +314,7 @@ fn source_that_lacks_decided_batches_is_not_adopted() {
     let mut replica = Replica::new(config(), durable);
     replica.handle_leader_assigned(b5(), set()).unwrap();
     settle(&mut replica);
-    take(&mut replica, B, Message::Promise(promise(ballot(2, 9), 3)));
+    let result = replica.handle_message(B, Message::Promise(promise(ballot(2, 9), 3)));
+    assert_eq!(result, Err(InputError::ContradictsDecided));
     assert_eq!((replica.role(), replica.log_end()), (Role::Candidate, 6));
 }

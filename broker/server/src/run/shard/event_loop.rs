@@ -13,7 +13,7 @@ use synod_log::key::PartitionKey;
 use synod_log::sync::JobPanicked;
 use synod_node::failure_detection::status::BrokerStatus;
 use synod_node::kafka_config::{SharedConfigs, TopicConfig};
-use synod_node::limits::PARTITIONS_PER_TURN;
+use synod_node::limits::{JOURNAL_SUBMISSION, PARTITIONS_PER_TURN};
 use synod_node::metadata::MetadataImage;
 use synod_node::metadata_quorum::Control;
 use synod_node::partition::{PartitionError, replica_config};
@@ -209,6 +209,10 @@ impl EventLoop {
                         drop(share);
                     }
                     ToShard::Stop { reply } => {
+                        for records in self.shard.last_decided_records().chunks(JOURNAL_SUBMISSION)
+                        {
+                            self.storage.journal.submit(records.to_vec(), None);
+                        }
                         let (marks, is_clean) = self.shard.stop();
                         self.storage.journal.submit_lazy(marks);
                         // The requester may have stopped waiting.

@@ -30,13 +30,15 @@ pub(super) struct Durability {
     pub(super) promise: Option<PersistedPromise>,
     /// The log start offset that is durable in the journal.
     pub(super) journaled_start: u64,
+    /// The decided end that was last submitted to the journal.
+    pub(super) decided_end: u64,
 }
 
 impl Durability {
     /// The journal state for the next incarnation.
     pub(super) fn journaled(&self) -> PartitionDurable {
         let (promise, mark, start) = (self.promise, self.mark.wanted(), self.journaled_start);
-        PartitionDurable { vow: promise, mark, start }
+        PartitionDurable { vow: promise, mark, start, decided_end: self.decided_end }
     }
 
     /// Whether all journal writes that the next incarnation depends on have completed.

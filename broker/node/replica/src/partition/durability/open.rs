@@ -268,6 +268,7 @@ fn durable(
         log_end: faulty.as_ref().map_or(log.durable_end(), |faulty| faulty.start),
         faulty_end: faulty.map(|faulty| faulty.end),
         deleted_end: journaled.start.max(log.start()),
+        protected_end: journaled.decided_end,
         rounds: rounds.collect(),
         ..without_batches(journaled)
     })

@@ -51,6 +51,8 @@ impl Partition {
             }
             // It refers to a previous replica of this partition on this broker.
             JournalRecord::Forget { .. } => return Ok(()),
+            // Nothing waits for it.
+            JournalRecord::Decided { .. } => return Ok(()),
             other => unreachable!("no partition journals {other:?}"),
         }
         self.step(effects)

@@ -2,6 +2,7 @@
 
 mod compaction;
 mod disk_waits;
+mod divergence;
 mod leader_change;
 pub(crate) mod lone;
 mod producers;
