@@ -50,6 +50,8 @@ pub(crate) struct Options {
     pub(crate) is_lean: bool,
     /// The cluster is restored from another run's backup, so only that run can check its logs.
     pub(crate) is_restored: bool,
+    /// A disk was rolled back unnoticed, so two values may be decided for one offset.
+    pub(crate) has_two_histories: bool,
     /// Brokers lose their page cache at every tick.
     pub(crate) drops_page_cache: bool,
     /// A log of a replicated state that is larger than this may be written again.
@@ -120,10 +122,16 @@ impl Options {
             groups: false,
             is_lean: false,
             is_restored: false,
+            has_two_histories: false,
             drops_page_cache: false,
             passing_topics: false,
             trims: false,
         }
+    }
+
+    /// Whether the invariants apply, which assume one history that begins with the run.
+    pub(crate) fn has_invariants(&self) -> bool {
+        !self.is_restored && !self.has_two_histories
     }
 
     /// Whether topics have a retention of a week, which only a wrong clock can reach.
@@ -207,6 +215,7 @@ impl Options {
             groups: random.chance(60),
             is_lean: false,
             is_restored: false,
+            has_two_histories: false,
         }
     }
 }

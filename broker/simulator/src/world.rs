@@ -423,7 +423,7 @@ impl World {
             self.hear_resignation(broker, &ask);
         }
         self.send_store_requests();
-        if !self.options.is_restored {
+        if self.options.has_invariants() {
             self.check_markers(broker, flushed.ended)?;
         }
         for answered in flushed.answers {
@@ -442,7 +442,7 @@ impl World {
         key: PartitionKey,
         message: &Message,
     ) -> Checked {
-        if self.options.is_restored {
+        if !self.options.has_invariants() {
             return Ok(());
         }
         let is_copy = self.machines[broker].put_aside.is_some() && self.are_acquainted(broker, to);

@@ -11,7 +11,7 @@ use synod_paxos::Role;
 use crate::checks::snapshot::{Snapshot, Snapshots};
 use crate::checks::violation::{Checked, Violation};
 use crate::cluster::process::{Begun, Process, machine_of, node};
-use crate::invariants::{Invariants, s04_decided_end, s06_prefixes, s21_bounds};
+use crate::invariants::{Invariants, s01_one_value, s04_decided_end, s06_prefixes, s21_bounds};
 use crate::workloads::archive::is_restored;
 use crate::workloads::compaction::is_compacted;
 use crate::workloads::groups::is_of_groups;
@@ -26,7 +26,7 @@ const LOOK_SIZE: usize = 1 << 20;
 impl World {
     /// Looks at a broker's replicas after its last turn.
     pub(crate) fn observe(&mut self, broker: usize, failed: bool) -> Checked {
-        if self.options.is_restored {
+        if !self.options.has_invariants() {
             self.learn(broker);
             return Ok(());
         }
@@ -41,6 +41,7 @@ impl World {
         if failed {
             process.snapshots = Snapshots::default();
         }
+        s01_one_value::check_none_diverged(node(broker), process.shard.replicas())?;
         let changed = process.snapshots.update(process.shard.replicas());
         let unopened = std::mem::take(&mut process.unopened);
         s21_bounds::check(node(broker), process.waiting_count())?;
@@ -77,7 +78,7 @@ impl World {
 
     /// Looks at the replicas that have begun, before anything else of them is noted.
     pub(crate) fn observe_all_begun(&mut self, broker: usize) -> Checked {
-        if self.is_set_back(broker) || self.options.is_restored {
+        if self.is_set_back(broker) || !self.options.has_invariants() {
             return Ok(());
         }
         let Some(process) = &mut self.machines[broker].process else { return Ok(()) };

@@ -5,10 +5,22 @@ use std::collections::BTreeMap;
 
 use synod_log::batch::BatchHeader;
 use synod_log::key::PartitionKey;
+use synod_node::partition::Partition;
 
 use crate::checks::violation::{Checked, Violation, demand};
 
 pub(crate) const NAME: &str = "S1 one value per offset";
+
+/// With one value per offset, no replica has a reason to stop as diverged.
+pub(crate) fn check_none_diverged<'a>(
+    who: impl std::fmt::Display,
+    mut replicas: impl Iterator<Item = &'a Partition>,
+) -> Checked {
+    match replicas.find(|it| it.has_diverged()) {
+        Some(it) => Err(Violation::new(NAME, format!("{who} stops {} as diverged", it.key()))),
+        None => Ok(()),
+    }
+}
 
 /// The decided log of one partition, as the first replica to know told of it.
 #[derive(Debug, Default)]

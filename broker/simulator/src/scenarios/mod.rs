@@ -7,6 +7,7 @@
 mod metadata;
 mod overload;
 mod partial_outage;
+mod rollback;
 mod storage;
 
 use synod_log::key::PartitionKey;

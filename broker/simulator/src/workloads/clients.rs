@@ -336,6 +336,7 @@ impl World {
         if let Some(Ok(Appended { base_offset, .. })) = outcome
             && produce.acks == Acks::All
             && !self.is_purged(produce.key)
+            && !self.options.has_two_histories
             && (!self.unseen.contains(&produce.key)
                 || *base_offset < self.invariants.decided.end(produce.key))
         {
