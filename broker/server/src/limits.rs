@@ -242,6 +242,10 @@ pub(crate) const LAGGING_TOLD: usize = 1000;
 const _: () = assert!(DIAL_TIMEOUT.as_millis() < HELLO_TIMEOUT.as_millis());
 const _: () = assert!(DIAL_PAUSE.as_millis() < DIAL_PAUSE_LIMIT.as_millis());
 
+/// How long a broker waits before it forms a cluster: the members of an existing one dial it at
+/// least once in that time.
+pub(crate) const CALLER_WAIT: Duration = DIAL_TIMEOUT.saturating_add(DIAL_PAUSE_LIMIT);
+
 /// Pause between rounds of connection attempts during cluster formation.
 pub(crate) const FORMATION_ROUND: Duration = Duration::from_millis(100);
 

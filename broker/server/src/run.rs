@@ -24,6 +24,7 @@ mod removed;
 mod repair;
 mod report;
 mod runtime;
+mod second_cluster;
 mod shard;
 mod storage;
 mod timekeeping;
@@ -58,6 +59,7 @@ use synod_node::messages::Incarnation;
 use synod_node::metadata::record::Endpoint;
 use synod_node::metadata::{IncarnationId, LEVEL, MetadataImage, TopicImage};
 use synod_node::metadata_quorum::{GroupParts, KeepMembership, MetadataConfig, Publish};
+use synod_node::partition::ReplicaFault;
 use synod_node::shard::shard_of;
 use synod_paxos::NodeId;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -126,9 +128,17 @@ async fn serve(config: Config, program: Program) -> Result<(), ServeError> {
     let new_users = NewUsers::read(&entry.config.data_dir).map_err(ServeError::Security)?;
     let (kafka, waits) = (entry.listeners.kafka.clone(), entry.waits());
     let services = entry.listeners.services();
+    let peers = entry.peers.clone();
+    let turning_away = async {
+        if !waits {
+            // A single broker waits too, if it turns out to have lost its disk.
+            peers.caller(&[]).await;
+        }
+        turn_away(true, kafka.iter().chain(services.all())).await;
+    };
     let joined = tokio::select! {
         joined = entry.join_cluster() => joined,
-        () = turn_away(waits, kafka.iter().chain(services.all())) => return Ok(()),
+        () = turning_away => return Ok(()),
         () = stop.received() => return Ok(()),
     };
     drop(services);
@@ -207,13 +217,14 @@ async fn take_part(
     spawn(isolation::redirect_clients(server.broker.clone()));
     spawn(report::report(server.broker.clone()));
     server.say_ready(&kafka, &named);
-    tokio::select! {
-        () = stop.received() => {}
-        () = Box::pin(gateway.maintain()) => {}
-    }
+    let served = tokio::select! {
+        () = stop.received() => Ok(()),
+        () = Box::pin(gateway.maintain()) => Ok(()),
+        error = second_cluster::detect(&server.broker, &server.peers) => Err(error),
+    };
     tokio::join!(gateway.stop(), join_all(ports.into_iter().map(PortThread::stop)));
     server.stop().await;
-    Ok(())
+    served
 }
 
 /// The signals that ask a broker to stop.
@@ -389,7 +400,7 @@ impl Server {
         let end = loop {
             tokio::select! {
                 end = &mut registered => break end,
-                _ = warning.tick() => tracing::warn!("not ready: {waiting}"),
+                _ = warning.tick() => self.report_waiting(waiting),
                 Ok(text) = fatal_error.wait_for(Option::is_some) => {
                     return Err(ServeError::Cluster(text.clone().unwrap_or_default()));
                 }
@@ -403,6 +414,14 @@ impl Server {
             );
         }
         Ok(())
+    }
+
+    /// Reports why the broker is not registered. A diverged metadata log is never caught up.
+    fn report_waiting(&self, waiting: &str) {
+        let has_diverged = self.broker.condition().count(ReplicaFault::Diverged) > 0;
+        let reason = if has_diverged { "its metadata log has diverged" } else { waiting };
+        tracing::warn!("not ready: {reason}");
+        self.health.set(Readiness::Starting(reason.into()));
     }
 
     fn accept(&self, kafka: &[Bound]) -> Result<ConnectionSlots, ServeError> {

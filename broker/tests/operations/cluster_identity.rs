@@ -2,6 +2,7 @@
 //! appropriate broker, an invalid broker never votes, and the cluster keeps working.
 
 mod joining;
+mod second_history;
 
 use std::fs;
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};

@@ -14,6 +14,7 @@ use tokio::spawn;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use super::callers::Caller;
 use super::channel::Channel;
 use super::dial::read_introduction;
 use super::frame::{FrameDecoder, FrameError};
@@ -177,9 +178,21 @@ impl Door {
             socket.send(&response?).await?;
             return Ok(None);
         }
+        // A caller can stop this broker, so it needs the same trust as a broker that joins.
+        if let Some(caller) = Caller::of(&hello, &self.registry.own()).filter(|_| !is_untrusted) {
+            self.registry.caller.send_replace(Some(caller));
+        }
         let outcome = self.judge(&hello, socket.certificate().is_some()).await;
         if let Err(refusal) = &outcome {
             self.note_refusal(&hello, refusal);
+        }
+        // A copy from before the cluster grew dials no broker, so it can only learn it here.
+        if let Err(Refusal::Mismatch(mismatch @ Mismatch::OwnCopy { .. })) = outcome
+            && inbound.is_some()
+            && !is_untrusted
+            && self.registry.contacts.membership().members.len() == 1
+        {
+            self.registry.mind(mismatch);
         }
         self.reply(socket, hello.from.node, outcome.clone()).await?;
         Ok(match outcome {

@@ -12,12 +12,14 @@
 //! | `queue`, `link`, `links` | send queue; one outgoing connection; all links of a channel |
 //! | `contacts`, `presence` | last heartbeats; detection of exited peers |
 //! | `formation`, `admission` | founding a cluster; joining one |
+//! | `callers` | noticing that a running cluster counts this broker as a member |
 //! | `calls` | requests to other brokers for transactions and the KV store |
 //! | `ping` | keepalives, which the reading side of a connection sends |
 //! | `listener`, `reader` | accepting connections; reading their messages |
 
 mod admission;
 mod backoff;
+mod callers;
 mod channel;
 mod contacts;
 mod dial;
@@ -44,6 +46,7 @@ mod tunnel;
 
 use std::sync::Arc;
 
+pub(crate) use callers::Caller;
 pub(crate) use contacts::Contacts;
 pub use dialer::{Dialer, dialer_of};
 pub(crate) use formation::FormationError;
@@ -217,6 +220,19 @@ impl Peers {
             dial::probe(&it.address, registry.own(), it.node_id.unwrap_or(0), &registry.security)
         });
         join_all(probes).await.iter().flatten().any(|reply| reply.from.cluster.is_some())
+    }
+
+    /// Returns once a broker dials this one as a member of a cluster that it does not belong to.
+    /// If `seeds` is not empty, only those brokers count.
+    pub(crate) async fn caller(&self, seeds: &[Seed]) -> Caller {
+        let mut callers = self.registry.caller.subscribe();
+        loop {
+            // The sender lives as long as `self`, and a rejected caller dials again.
+            let _ = callers.changed().await;
+            if let Some(caller) = callers.borrow().clone().filter(|it| it.is_expected(seeds)) {
+                return caller;
+            }
+        }
     }
 
     /// This broker with its directory.

@@ -10,6 +10,7 @@ use synod_node::metadata::{BrokerId, Membership};
 use synod_paxos::NodeId;
 use tokio::sync::watch;
 
+use super::callers::Caller;
 use super::channel::Channel;
 use super::contacts::Contacts;
 use super::dial::{DialError, probe};
@@ -47,6 +48,8 @@ pub(super) struct PeerRegistry {
     /// A start of this broker that was made from a newer copy of its data directory.
     newer_copy: watch::Sender<Option<u64>>,
     released: watch::Sender<bool>,
+    /// The last broker that dialed this one as a member of another cluster.
+    pub(super) caller: watch::Sender<Option<Caller>>,
     pub(super) contacts: Arc<Contacts>,
     pub(super) presences: Presences,
     pub(super) log_limiter: LogLimiter,
@@ -89,6 +92,7 @@ impl PeerRegistry {
             fatal_error: watch::Sender::new(None),
             newer_copy: watch::Sender::new(None),
             released: watch::Sender::default(),
+            caller: watch::Sender::new(None),
             presences: Presences::default(),
             log_limiter: LogLimiter::default(),
             security,

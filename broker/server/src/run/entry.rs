@@ -15,7 +15,9 @@ use tokio::spawn;
 use super::ServeError;
 use super::addresses::{PeerAddresses, retry};
 use super::listeners::{Listeners, start_http};
+use super::second_cluster;
 use crate::http::{Health, HttpServer, Readiness};
+use crate::limits::CALLER_WAIT;
 use crate::metrics::Metrics;
 use crate::node_identity::{id_of, membership_of, record_admission};
 use crate::peers::{FormationError, Own, Peers};
@@ -85,6 +87,7 @@ impl Entry {
         .await?;
         let claimed = used.map_or_else(claim, Ok)?;
         check_membership(&claimed, &config)?;
+        second_cluster::check(claimed.path())?;
         let incarnation =
             Incarnation { start: claimed.start(), random: random_topic_id()?.bytes() };
         let own = Own {
@@ -122,21 +125,27 @@ impl Entry {
                     tracing::info!("node_id {id} is not in the cluster list; joining {list}");
                 }
                 self.apply(&seeds, false).await?;
-            } else if founders(&self.config).is_some() {
-                self.form(&seeds).await?;
-            } else if self.peers.finds_cluster(&seeds).await {
-                // The only founder has lost its directory, and must not form a second cluster.
-                self.apply(&seeds, true).await?;
+            } else {
+                self.found(seeds).await?;
             }
         }
         Arc::make_mut(&mut self.config).node_id = self.claimed.node_id();
         Ok(())
     }
 
-    async fn form(&mut self, others: &[Seed]) -> Result<(), ServeError> {
-        let report = |text| self.health.set(Readiness::Starting(text));
-        match self.peers.form(&report).await {
-            Ok(initial_membership) => {
+    /// Forms a cluster, unless there is one that this broker belonged to before it lost its disk.
+    async fn found(&mut self, mut seeds: Vec<Seed>) -> Result<(), ServeError> {
+        let expected: Vec<Seed> = self.config.seeds().cloned().collect();
+        let formed = tokio::select! {
+            formed = self.form(seeds.clone()) => formed,
+            caller = self.peers.caller(&expected) => {
+                seeds.push(caller.seed());
+                Err(FormationError::Formed(caller.describe()))
+            }
+        };
+        match formed {
+            Ok(None) => Ok(()),
+            Ok(Some(initial_membership)) => {
                 tracing::info!("formed the cluster: {}", describe(&initial_membership));
                 self.claimed.join(initial_membership.clone())?;
                 self.peers.join(&initial_membership);
@@ -145,9 +154,36 @@ impl Entry {
             Err(FormationError::Misfit(text)) => Err(ServeError::Cluster(text)),
             Err(FormationError::Formed(text)) => {
                 tracing::warn!("{text}");
-                self.apply(others, true).await
+                self.apply(&seeds, true).await
             }
         }
+    }
+
+    /// Agrees on a cluster with the other founders. Returns `None` for a cluster of one broker.
+    async fn form(&self, seeds: Vec<Seed>) -> Result<Option<InitialMembership>, FormationError> {
+        if self.may_have_been_joined() {
+            tokio::time::sleep(CALLER_WAIT).await;
+        }
+        if founders(&self.config).is_some() {
+            let health = &self.health;
+            let report = |text| health.set(Readiness::Starting(text));
+            return self.peers.form(&report).await.map(Some);
+        }
+        match self.peers.finds_cluster(&seeds).await {
+            true => Err(FormationError::Formed(
+                "the brokers in join already have a cluster; not forming a second one".into(),
+            )),
+            false => Ok(None),
+        }
+    }
+
+    /// Whether the peer port is set up for other brokers to join. A broker or a cluster that is
+    /// only for local use starts without the wait for callers.
+    fn may_have_been_joined(&self) -> bool {
+        let config = &self.config;
+        let is_chosen = config.cluster.is_none() && config.chosen.contains(&"peer_listen");
+        let is_local = self.listeners.peer_address.ip().is_loopback();
+        config.peer_listen.port() != 0 && (is_chosen || !is_local)
     }
 
     /// Asks until this directory is admitted: an operator may have to give up another one first.
