@@ -1,10 +1,10 @@
 //! Compose files that were written for Kafka's images: their volumes, and clusters on ZooKeeper.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, access};
 
-use super::{Loaded, Problem, Source};
+use super::{Config, Loaded, Problem, Source};
 
 /// Usual mount points, each with the directory that Kafka's data would have below it.
 const VOLUMES: [(&str, &str); 8] = [
@@ -24,55 +24,65 @@ pub(crate) fn adapt(loaded: &mut Loaded, variables: &[(String, String)]) -> Resu
         return Ok(());
     }
     if !loaded.sources.contains_key("data_dir") {
-        use_volume(loaded);
+        use_volume(&mut loaded.config)?;
     }
     let is_alone = !["cluster", "join"].iter().any(|it| loaded.sources.contains_key(*it));
-    let zookeeper = variables.iter().find(|it| it.0.ends_with("_ZOOKEEPER_CONNECT"));
-    match zookeeper.zip(variables.iter().find(|it| implies_other_brokers(&it.0, &it.1))) {
-        Some(((name, _), (evidence, _))) if is_alone && !has_data(&loaded.config.data_dir) => {
-            let reason = format!(
-                "{evidence} suggests several brokers, but Synod does not use ZooKeeper, so each \
-                 would be a cluster of its own; give all of them SYNOD_PEER_LISTEN=0.0.0.0:9192 \
-                 and SYNOD_CLUSTER=ID@HOST:9192,..., or remove this variable for a single broker"
-            );
+    let is_zookeeper = |(name, value): &&(String, String)| {
+        name.starts_with("KAFKA_") && name.ends_with("_ZOOKEEPER_CONNECT") && !value.is_empty()
+    };
+    match variables.iter().find(is_zookeeper) {
+        // The variables of one broker do not show whether there are others.
+        Some((name, _)) if is_alone && !has_data(&loaded.config.data_dir) => {
+            let reason = "Synod does not use ZooKeeper, so each broker would be a cluster of its \
+                 own; give all of them SYNOD_PEER_LISTEN=0.0.0.0:9192 and \
+                 SYNOD_CLUSTER=ID@HOST:9192,..., or remove this variable for a single broker";
             Err(Problem::KafkaKey {
                 at: Source::Env(name.clone()),
                 key: "zookeeper.connect".into(),
-                reason,
+                reason: reason.into(),
             })
         }
         _ => Ok(()),
     }
 }
 
-/// A single broker usually has the id 0, 1, 101 or 1001.
-fn implies_other_brokers(name: &str, value: &str) -> bool {
-    let number = value.trim().parse().unwrap_or(0_u32);
-    name.ends_with("_REPLICATION_FACTOR") && number > 1
-        || name.ends_with("_BROKER_ID") && (2..10).contains(&(number % 100))
-}
-
 fn has_data(directory: &Path) -> bool {
     directory.join("meta").exists()
 }
 
-fn use_volume(Loaded { config, warnings, .. }: &mut Loaded) {
+/// Moves `data_dir` to a mounted volume. Data outside it would be lost with the container.
+fn use_volume(config: &mut Config) -> Result<(), Problem> {
     let mounts = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     let is_mounted = |path| mounts.lines().any(|it| it.split(' ').nth(4) == Some(path));
-    let Some((volume, below)) = VOLUMES.into_iter().find(|it| is_mounted(it.0)) else { return };
-    let directory = format!("{volume}{below}");
-    let directory = Path::new(&directory);
-    let nearest = directory.ancestors().find(|it| it.exists()).unwrap_or(directory);
-    let obstacle = if has_data(&config.data_dir) {
-        "that directory already has data; stop the broker and move it"
-    } else if directory.join("meta.properties").exists() {
-        "the volume has Apache Kafka's data; mount an empty one"
-    } else if !has_data(directory) && access(nearest, Access::WRITE_OK).is_err() {
-        "this user may not write to the volume; change its owner"
-    } else {
-        config.data_dir = directory.into();
-        return;
+    let Some((volume, below)) = VOLUMES.into_iter().find(|it| is_mounted(it.0)) else {
+        return Ok(());
     };
-    let used = config.data_dir.display();
-    warnings.push(format!("the data is in {used}, outside the volume {volume}: {obstacle}"));
+    let directory = PathBuf::from(format!("{volume}{below}"));
+    if let Some(obstacle) = obstacle(&directory, &config.data_dir) {
+        return Err(Problem::BadValue {
+            at: Source::Default,
+            key: "data_dir".into(),
+            value: config.data_dir.display().to_string(),
+            expected: format!(
+                "a directory on the volume {volume}, but {obstacle}, or name the data directory \
+                 in SYNOD_DATA_DIR"
+            ),
+        });
+    }
+    config.data_dir = directory;
+    Ok(())
+}
+
+/// Why a directory on a volume cannot take the place of `default`, and what to do about that.
+fn obstacle(directory: &Path, default: &Path) -> Option<String> {
+    let nearest = directory.ancestors().find(|it| it.exists()).unwrap_or(directory);
+    if has_data(default) {
+        Some(format!("{} has data; move it to {}", default.display(), directory.display()))
+    } else if directory.join("meta.properties").exists() {
+        Some("the volume has Apache Kafka's data; mount an empty one".into())
+    } else if !has_data(directory) && access(nearest, Access::WRITE_OK).is_err() {
+        Some("this user may not write to the volume; change its owner".into())
+    } else {
+        None
+    }
 }

@@ -44,10 +44,9 @@ fn probe_and_systemd_see_a_broker_with_tls_and_a_token_become_ready() {
 fn brokers_of_a_zookeeper_cluster_do_not_start_as_separate_clusters() {
     let script =
         "export SYNOD_KAFKA_ENVIRONMENT=true KAFKA_ZOOKEEPER_CONNECT=zk:2181 KAFKA_LOG_DIRS=d
-        KAFKA_BROKER_ID=1001 synod config check
-        KAFKA_DEFAULT_REPLICATION_FACTOR=3 fails synod config check | grep SYNOD_CLUSTER
-        export KAFKA_BROKER_ID=2
-        fails synod config check | grep 'KAFKA_BROKER_ID suggests several brokers'
+        export KAFKA_BROKER_ID=1
+        fails synod config check | grep SYNOD_CLUSTER
+        env -u KAFKA_ZOOKEEPER_CONNECT synod config check
         SYNOD_PEER_LISTEN=0.0.0.0:9192 SYNOD_CLUSTER=1@a:9192,2@b:9192,3@c:9192 synod config check
         mkdir d; touch d/meta; synod config check";
     Site::new().run(&format!("{PRELUDE}{script}"));
@@ -67,7 +66,25 @@ fn container_uses_the_volume_and_opens_its_console_only_to_the_host() {
         curl -sf --interface 192.0.2.1 192.0.2.2:9644/api/v1/topics
         curl -s --interface 192.0.2.2 192.0.2.2:9644/api/v1/topics | grep 'is not in console.anon'
         stop; test -e volume/meta; mv volume/* /var/lib/synod
-        serve 2> log; grep 'outside the volume' log; test ! -e volume/meta"#;
+        fails synod serve | grep 'has data; move it to /var/lib/kafka/data'
+        SYNOD_DATA_DIR=/var/lib/synod serve; test ! -e volume/meta"#;
+    let site = Site::new();
+    site.write("script", &format!("{PRELUDE}{script}"));
+    site.run("unshare --mount --net bash -e script");
+}
+
+#[test]
+#[ignore = "root: needs mount and network namespaces"]
+fn container_with_an_unusable_volume_does_not_start() {
+    let script = r#"
+        mount -t tmpfs none /var/lib; mkdir -p volume /var/lib/{synod,kafka/data}
+        mount --bind volume /var/lib/kafka/data
+        export SYNOD_KAFKA_ENVIRONMENT=true
+        touch volume/meta.properties
+        fails timeout 60 synod serve | grep "the volume has Apache Kafka's data"
+        rm volume/meta.properties; mount -o remount,bind,ro /var/lib/kafka/data
+        fails timeout 60 synod serve | grep 'may not write to the volume'
+        test -z "$(ls -A /var/lib/synod)""#;
     let site = Site::new();
     site.write("script", &format!("{PRELUDE}{script}"));
     site.run("unshare --mount --net bash -e script");

@@ -50,6 +50,7 @@ impl Import {
                 outcome.skip(Status::Unresolved, note);
             }
         }
+        require_peers(&mut outcomes);
         Ok(Import { problems: layers::check(&outcomes), outcomes })
     }
 
@@ -76,6 +77,19 @@ impl Import {
             let _ = writeln!(text, "{UNRESOLVED}\"{key}\" = {}", toml_value(note));
         }
         text
+    }
+}
+
+/// The brokers of a cluster on ZooKeeper do not name each other, so each imported file would make a
+/// cluster of its own.
+fn require_peers(outcomes: &mut [Outcome]) {
+    let mut settings = outcomes.iter().flat_map(|it| &it.settings);
+    let has_peers = settings.any(|(key, _)| key == "cluster" || key == "join");
+    let zookeeper = outcomes.iter_mut().rfind(|it| it.key == "zookeeper.connect");
+    if let Some(outcome) = zookeeper.filter(|it| it.status == Status::Ignored && !has_peers) {
+        let note = "Synod has no ZooKeeper: unless this is the only broker, give all brokers the \
+                    same cluster = \"ID@HOST:9192,...\", or each will be a cluster of its own";
+        outcome.skip(Status::Unresolved, note);
     }
 }
 

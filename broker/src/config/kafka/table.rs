@@ -185,7 +185,10 @@ static ROWS: &[(&str, Rule)] = &[
     ),
     (
         "zookeeper.connect",
-        Ignored("Synod has no ZooKeeper: this broker runs alone unless cluster or join is set"),
+        Ignored(
+            "Synod has no ZooKeeper: set cluster or join, without which an import or a new \
+             container takes the key as unresolved",
+        ),
     ),
     (
         "unclean.leader.election.enable",

@@ -236,14 +236,22 @@ fn a_dedicated_controller_is_drained_and_a_plain_broker_joins() {
 #[test]
 fn a_file_from_the_zookeeper_era_keeps_its_addresses() {
     let old = "broker.id=0\nhost.name=10.0.0.1\nport=9093\nadvertised.host.name=mq1
-               log.dir=/a\nlog.dirs=/b,/c\nmax.connections=2147483647\nzookeeper.connect=z:2181
+               log.dir=/a\nlog.dirs=/b,/c\nmax.connections=2147483647
                socket.request.max.bytes=536870912";
     let config = imported(old);
     assert_eq!(listeners(&config), "PLAINTEXT/PLAINTEXT/10.0.0.1:9093>mq1:9093");
     assert_eq!((config.node_id, config.data_dir.to_str()), (0, Some("/b")));
     assert_eq!(config.limits.connections, Config::default().limits.connections);
     assert_eq!(config.limits.in_flight_size.0, 512 << 20);
-    assert_eq!(import(old).outcomes[7].status, Status::Ignored);
+}
+
+#[test]
+fn zookeeper_file_is_unresolved_unless_it_names_the_other_brokers() {
+    let file = "broker.id=1\nzookeeper.connect=z:2181";
+    let alone = import(file);
+    assert!(!alone.is_complete() && alone.to_toml().contains("unresolved.\"zookeeper.connect\""));
+    let migrating = import(&format!("{file}\ncontroller.quorum.voters=1@a:9093,2@b:9093,3@c:9093"));
+    assert!(migrating.is_complete(), "{migrating:?}");
 }
 
 #[test]
