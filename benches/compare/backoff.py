@@ -39,7 +39,7 @@ async def release(connection: Connection, http: Connection, count: int) -> None:
     for _ in range(0, count, 10):
         await connection.call_for("SendMessage", "MessageBody", ["x"] * 10)
     while count > 0:
-        received = await http.post(f"{path}/receive", {"count": count, "wait": 20, "lock": 3600})
+        received = await http.post(f"{path}/receive", {"count": count, "wait": 20, "lock": "1h"})
         receipts = [it["receipt"] for it in received["jobs"]]
         for part in filter(None, [receipts[0::2], receipts[1::2]]):
             await http.post(f"{path}/release", {"receipt": part, "delay": delay_seconds()})

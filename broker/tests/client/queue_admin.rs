@@ -137,12 +137,14 @@ fn peek_shows_the_sent_jobs_until_they_are_finished_and_locks_none() {
 }
 
 #[test]
-fn small_number_without_a_unit_keeps_its_meaning_and_gets_a_warning() {
+fn duration_without_a_unit_is_rejected_unless_it_is_zero_or_its_name_has_one() {
     let broker = start(&[]);
-    let warnings = |line| String::from_utf8(cli::run(&broker, &words(line)).stderr).expect("text");
-    assert_eq!(warnings("queue create jobs --lock-duration 300s --backoff 0"), "");
-    let warning = warnings("queue alter jobs --backoff 300");
-    assert!(warning.contains("backoff 300 has no unit, and is taken as 0.3 seconds"), "{warning}");
+    for flag in ["--lock-duration", "--backoff", "--max-backoff"] {
+        let (code, message) = refused(&broker, &words(&format!("queue create jobs {flag} 300")));
+        assert!(code == 2 && message.contains("needs a unit: write 300ms, 300s"), "{message}");
+    }
+    printed(&broker, &words("queue create jobs --lock-duration 300s --backoff 0"));
+    printed(&broker, &words("queue alter jobs --set share.retry.backoff.ms=300"));
     assert_eq!(await_counts(&broker, [0; 4])["configs"]["share.retry.backoff.ms"], "300");
 }
 

@@ -125,7 +125,7 @@ fn jobs_run_concurrently_and_a_count_leaves_the_rest_untouched() {
         "cd {}; touch $SYNOD_JOB_OFFSET; until [ $(ls | wc -l) -ge 3 ]; do sleep 0.05; done",
         directory.path().display()
     );
-    let flags = ["-j", "3", "-c", "4", "--job-timeout", "30", "-J"];
+    let flags = ["-j", "3", "-c", "4", "--job-timeout", "30s", "-J"];
     let first = printed(&broker, &work(&topic, &flags, &script));
     assert_eq!(outcomes(first.as_bytes()), [0, 1, 2, 3].map(|it| format!("{it} 1 accepted")));
     let rest = printed(&broker, &work(&topic, &["-j", "3", "-e", "-J"], "true"));
@@ -137,7 +137,7 @@ fn a_job_keeps_its_lock_until_it_ends_or_times_out() {
     let broker = broker();
     let topic = queue(&broker, "slow\n");
     create(&broker, &topic, &["--lock-duration", &format!("{}ms", short_lock_ms())]);
-    let output = run(&broker, &work(&topic, &["-c", "1", "--job-timeout", "0.1"], "sleep 600"));
+    let output = run(&broker, &work(&topic, &["-c", "1", "--job-timeout", "100ms"], "sleep 600"));
     let result = "killed at the job timeout; released for another delivery";
     assert_eq!(
         String::from_utf8_lossy(&output.stderr),

@@ -180,7 +180,8 @@ fn keys(api: &Api, broker: &Broker) {
         &api.ok(&format!("PUT /keys {}", json!({"key": HOSTILE, "value": "-v"})))["revision"];
     let found = &api.ok(&format!("GET /keys?key={}", encoded(HOSTILE)))["keys"][0];
     assert_eq!((&found["value"], &found["mod_revision"]), (&json!("-v"), revision));
-    let lock = |value| Background::start(broker, &["lock", "backup", "--value", value, "--ttl=60"]);
+    let lock =
+        |value| Background::start(broker, &["lock", "backup", "--value", value, "--ttl=60s"]);
     let _holder = lock("first");
     eventually(|| api.ok("GET /locks")[0]["holder"]["value"] == "first");
     let _waiter = lock("second");

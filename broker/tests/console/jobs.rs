@@ -60,6 +60,8 @@ fn invalid_requests_name_their_cause_and_lock_nothing() {
         ("mial/receive?topic=mail", "", 404, "mial"),
         ("mail/receive?topic=__consumer_offsets", "", 400, "reserved"),
         ("mail/receive?count=0", "", 400, "from 1 to 100"),
+        ("mail/receive?wait=1&lock=300", "", 400, "a duration needs a unit"),
+        ("mail/send?delay=300", "", 400, "a duration needs a unit"),
         ("mail/receive?lock=13h", "", 400, "at most 43200"),
         ("mail/receive?wiat=1", "", 400, "unknown parameter"),
         ("mail/receive", "wait=1", 400, "JSON object"),

@@ -214,7 +214,7 @@ fn keys(browser: &Browser, broker: &Broker) {
 }
 
 fn locks(browser: &Browser, broker: &Broker) {
-    let lock = |value| Background::start(broker, &["lock", HOSTILE, "--value", value, "--ttl=60"]);
+    let lock = |value| Background::start(broker, &["lock", HOSTILE, "--value", value, "--ttl=60s"]);
     let _holder = lock("first");
     eventually(|| browser.open("locks").shows(&format!("{ESCAPED} first lease")));
     let _waiter = lock("second");

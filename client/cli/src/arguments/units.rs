@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use synod_wire::duration::{MILLISECOND, SECOND, parse_duration, parse_whole};
+use synod_wire::duration::{MILLISECOND, SECOND, parse_duration, parse_whole, require_unit};
 use synod_wire::size::parse_size;
 
 /// Converts a value with a unit to the plain number that Kafka's setting `name` takes: `7d` becomes
@@ -42,40 +42,24 @@ fn duration(text: &str, unit: Duration) -> Result<u64, &'static str> {
     parse_whole(text, unit).ok_or("only whole multiples of the unit in its name")
 }
 
-/// The value of a flag whose bare number means milliseconds. In the HTTP and SQS APIs the same
-/// number means seconds.
-#[derive(Clone, Debug)]
-pub(crate) struct Milliseconds {
-    pub(crate) count: u32,
-    has_unit: bool,
+/// Parses the value of a flag that sets a config in milliseconds.
+pub(crate) fn parse_milliseconds(text: &str) -> Result<u32, String> {
+    let ms = parse_whole(require_unit(text)?, MILLISECOND).and_then(|it| it.try_into().ok());
+    ms.ok_or_else(|| "expected a duration such as 500ms, 30s or 5m".into())
 }
 
-impl Milliseconds {
-    /// A smaller number without a unit was probably meant as seconds.
-    const PLAUSIBLE_COUNT: u32 = 10_000;
-
-    pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
-        let count = plain_setting_value("ms", text).ok().and_then(|ms| ms.parse().ok());
-        let count = count.ok_or("expected a duration such as 500ms, 30s or 5m")?;
-        Ok(Milliseconds { count, has_unit: text.contains(char::is_alphabetic) })
-    }
-
-    pub(crate) fn warning(&self, flag: &str) -> Option<String> {
-        let Milliseconds { count, has_unit } = *self;
-        (!has_unit && (1..Self::PLAUSIBLE_COUNT).contains(&count)).then(|| {
-            let seconds = f64::from(count) / 1000.0;
-            format!(
-                "warning: {flag} {count} has no unit, and is taken as {seconds} seconds; write \
-                 {count}s for seconds, or {count}ms if this is intended"
-            )
-        })
-    }
+/// Parses a time after which work is ended.
+pub(crate) fn parse_time_limit(text: &str) -> Result<Duration, String> {
+    let limit = parse_duration(require_unit(text)?, SECOND).filter(|it| *it >= MILLISECOND);
+    let limit = limit.filter(|it| *it <= 86_400 * SECOND);
+    limit.ok_or_else(|| "expected a duration from 1ms to 1d, such as 30s or 5m".into())
 }
 
-/// Parses the time to live of a lease, in seconds.
-pub(crate) fn parse_ttl(text: &str) -> Result<i64, &'static str> {
-    let seconds = parse_whole(text, SECOND).and_then(|it| it.try_into().ok());
-    seconds.filter(|it| *it >= 2).ok_or("expected at least 2 whole seconds, such as 30 or 5m")
+/// Parses the time to live of a lease, and returns its seconds.
+pub(crate) fn parse_ttl(text: &str) -> Result<i64, String> {
+    let seconds = parse_whole(require_unit(text)?, SECOND).and_then(|it| it.try_into().ok());
+    let seconds = seconds.filter(|it| *it >= 2);
+    seconds.ok_or_else(|| "expected at least 2 whole seconds, such as 30s or 5m".into())
 }
 
 /// Parses the argument `NAME=VALUE`. The value may be empty, and may have a unit.
@@ -114,13 +98,18 @@ mod tests {
     }
 
     #[test]
-    fn only_a_small_number_without_a_unit_gets_a_warning() {
-        let warning = |text| Milliseconds::parse(text).expect(text).warning("backoff");
-        assert!(warning("300").is_some_and(|it| it.contains("taken as 0.3 seconds; write 300s")));
-        assert!(warning("3_600").is_some());
-        for text in ["300ms", "3s", "0", "10000"] {
-            assert_eq!(warning(text), None, "{text}");
+    fn duration_that_can_end_work_needs_a_unit() {
+        let errors = [
+            parse_milliseconds("300").err(),
+            parse_time_limit("300").err(),
+            parse_ttl("300").err(),
+        ];
+        for error in errors {
+            assert!(error.is_some_and(|it| it.ends_with("write 300ms, 300s or 300m")));
         }
+        assert_eq!(["300s", "0"].map(parse_milliseconds), [Ok(300_000), Ok(0)]);
+        assert_eq!(parse_time_limit("0.1s"), Ok(100 * MILLISECOND));
+        assert_eq!(parse_ttl("5m"), Ok(300));
     }
 
     #[test]

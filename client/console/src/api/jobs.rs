@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
 use synod_client::cli::text_of_file;
-use synod_client::wire::duration::{SECOND, parse_duration};
+use synod_client::wire::duration::{SECOND, parse_duration, require_unit};
 use synod_client::wire::jobs::{
     Job, JobError, Jobs, MAX_LOCK_MS, NewJob, Outcome, Queue, ReceiveOptions,
 };
@@ -137,6 +137,9 @@ impl Fields {
 
     fn ms(&self, name: &str, max_ms: u64) -> Result<Option<u64>, Problem> {
         let Some(text) = self.text(name) else { return Ok(None) };
+        if name != "wait" {
+            require_unit(&text).map_err(|why| Problem::bad_request(format!("'{name}': {why}")))?;
+        }
         let ms = parse_duration(&text, SECOND).and_then(|it| u64::try_from(it.as_millis()).ok());
         let invalid = || {
             format!("'{name}' must be a duration such as 30s, of at most {} seconds", max_ms / 1000)

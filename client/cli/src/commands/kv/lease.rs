@@ -37,7 +37,7 @@ pub enum LeaseCommand {
 
 #[derive(Debug, Args)]
 pub struct GrantArgs {
-    /// Time to live in seconds, at least 2
+    /// Time to live, such as 30s or 5m; at least 2s
     #[arg(value_parser = parse_ttl)]
     ttl: i64,
     #[command(flatten)]

@@ -51,8 +51,8 @@ pub struct LockArgs {
     /// SIGTERM
     #[arg(last = true)]
     command: Vec<OsString>,
-    /// Release the lock this many seconds after this process dies or hangs
-    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_ttl)]
+    /// Release the lock this long after this process dies or hangs
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_ttl)]
     ttl: i64,
     /// Fail if the lock is not acquired within this many seconds [default: wait indefinitely]
     #[arg(long, value_name = "SECONDS", value_parser = parse_timeout)]

@@ -19,7 +19,7 @@ use synod_wire::security::Escaped;
 
 use crate::access::admin_args::AdminArgs;
 use crate::arguments::complete;
-use crate::arguments::units::{Milliseconds, parse_setting};
+use crate::arguments::units::{parse_milliseconds, parse_setting};
 use crate::commands::group;
 use crate::commands::group::config::{self, Changes};
 use crate::terminal::output::{Failure, all_well, complain, warn};
@@ -81,14 +81,14 @@ struct Configs {
     #[arg(long, value_name = "N", value_parser = parse_deliveries)]
     max_deliveries: Option<u16>,
     /// Deliver a record again if its worker does not respond for this long, up to 12h
-    #[arg(long, value_name = "DURATION", value_parser = Milliseconds::parse)]
-    lock_duration: Option<Milliseconds>,
+    #[arg(long, value_name = "DURATION", value_parser = parse_milliseconds)]
+    lock_duration: Option<u32>,
     /// Wait this long before the first retry, and twice as long before each further one
-    #[arg(long, value_name = "DURATION", value_parser = Milliseconds::parse)]
-    backoff: Option<Milliseconds>,
+    #[arg(long, value_name = "DURATION", value_parser = parse_milliseconds)]
+    backoff: Option<u32>,
     /// Wait at most this long before a retry
-    #[arg(long, value_name = "DURATION", value_parser = Milliseconds::parse)]
-    max_backoff: Option<Milliseconds>,
+    #[arg(long, value_name = "DURATION", value_parser = parse_milliseconds)]
+    max_backoff: Option<u32>,
     /// Copy dead letters to this topic, which is created if necessary
     #[arg(long, value_name = "TOPIC")]
     dead_letter_topic: Option<String>,
@@ -107,16 +107,13 @@ fn parse_deliveries(text: &str) -> Result<u16, &'static str> {
 
 impl Configs {
     fn changes(self) -> Changes {
-        let plain = |flag, time: Option<Milliseconds>| {
-            time.as_ref()?.warning(flag).into_iter().for_each(|warning| complain(&warning));
-            Some(time?.count.to_string())
-        };
+        let plain = |ms: Option<u32>| ms.map(|ms| ms.to_string());
         let flags = [
             (ORDERING, self.ordering),
             ("share.delivery.count.limit", self.max_deliveries.map(|it| it.to_string())),
-            ("share.record.lock.duration.ms", plain("lock-duration", self.lock_duration)),
-            ("share.retry.backoff.ms", plain("backoff", self.backoff)),
-            ("share.retry.backoff.max.ms", plain("max-backoff", self.max_backoff)),
+            ("share.record.lock.duration.ms", plain(self.lock_duration)),
+            ("share.retry.backoff.ms", plain(self.backoff)),
+            ("share.retry.backoff.max.ms", plain(self.max_backoff)),
             (DEAD_LETTER_COPY, self.dead_letter_topic.is_some().then(|| "true".into())),
             (DEAD_LETTER_TOPIC, self.dead_letter_topic),
         ];

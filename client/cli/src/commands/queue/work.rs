@@ -20,9 +20,9 @@ use super::processes::Processes;
 use super::report::{Reporter, name};
 use super::work_group::{topics_to_work_on, wait_until_empty};
 use crate::access::admin_args::AdminArgs;
-use crate::access::connect::parse_timeout;
 use crate::arguments::complete;
 use crate::arguments::topic_names::suggesting;
+use crate::arguments::units::parse_time_limit;
 use crate::terminal::output::{Failure, complain};
 use crate::terminal::stop;
 
@@ -74,8 +74,8 @@ pub struct WorkArgs {
     /// Exit after this many jobs
     #[arg(short, long, value_name = "N")]
     count: Option<usize>,
-    /// Kill a job and release its record after this many seconds [default: no limit]
-    #[arg(long, value_name = "SECONDS", value_parser = parse_timeout)]
+    /// Kill a job and release its record after this time, such as 5m [default: no limit]
+    #[arg(long, value_name = "DURATION", value_parser = parse_time_limit)]
     job_timeout: Option<Duration>,
     #[command(flatten)]
     admin: AdminArgs,
