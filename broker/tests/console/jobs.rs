@@ -23,7 +23,7 @@ fn settle(api: &Api, operation: &str, job: &Value) -> u16 {
 }
 
 pub(super) fn use_every_operation(api: &Api) {
-    api.ok("PUT /queues/mail?backoff=0");
+    api.ok(r#"PUT /queues/mail {"backoff": "0"}"#);
     let sent = api.ok(r#"POST /queues/mail/send?key=ann&header=a=1&delay=100ms {"to": "ann"}"#);
     let first = receive(api);
     assert_eq!((&first["id"], &first["key"]), (&sent["id"], &json!("ann")));
