@@ -37,6 +37,10 @@ groups:
         for: 15m
         annotations:
           summary: "{{ $value }} replicas on {{ $labels.instance }} are corrupt and have not been repaired"
+      - alert: SynodDiverged
+        expr: synod_impaired_replicas{cause="diverged"} > 0
+        annotations:
+          summary: "{{ $labels.instance }} has acknowledged records that other brokers have lost"
       - alert: SynodClientsHeldBack
         expr: synod_request_memory_used_bytes / synod_request_memory_limit_bytes > 0.9
         for: 5m
