@@ -125,6 +125,8 @@ fn comings_and_goings(
         if !known.lost && connectivity.is_gone(known) {
             records.push(MetadataRecord::BrokerLost { broker, incarnation, is_stopping: false });
         } else if known.lost
+            // A new controller still hears a stopping broker, which would then be lost as crashed.
+            && !known.is_stopping
             && connectivity.is_up(known)
             && pacing.may_return(broker, incarnation, steady_ticks)
         {

@@ -125,6 +125,16 @@ fn stopping_broker_hands_over_leadership_evenly_and_is_marked_lost() {
 }
 
 #[test]
+fn stopping_broker_stays_lost_under_a_controller_that_has_not_seen_its_request() {
+    let mut net = Net::of(3).with_topic(3, 3);
+    let request = ShutDown { broker: BrokerId(2), incarnation: incarnation() };
+    let (records, _) = shut_down(&net.cluster.image, &request, &net.connectivity);
+    net.cluster.take(records);
+    net.pass(100);
+    assert!(net.cluster.image.broker(BrokerId(2)).is_some_and(|it| it.lost && it.is_stopping));
+}
+
+#[test]
 fn partition_without_another_eligible_leader_is_not_handed_over() {
     let mut net = Net::of(3).with_partition(&[2]);
     let request = ShutDown { broker: BrokerId(2), incarnation: incarnation() };
