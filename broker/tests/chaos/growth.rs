@@ -49,13 +49,13 @@ impl TestCluster {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn two_replicas_survive_the_loss_of_either_unless_both_are_asked_for() {
+async fn two_replicas_survive_the_loss_of_either_only_if_the_topic_accepts_one_disk() {
     let mut cluster = TestCluster::start(3).await;
     let partitions = cluster.create_on("pair", &[1, 2]).await;
     cluster.create_on("strict", &[1, 2]).await;
     let (admin, workload) = (cluster.admin().await, cluster.load(&partitions).await);
-    let both = [ConfigChange::Set("min.insync.replicas".into(), "2".into())];
-    admin.alter_config(&ConfigResource::Topic("strict".into()), &both, false).await.expect("set");
+    let one = [ConfigChange::Set("min.insync.replicas".into(), "1".into())];
+    admin.alter_config(&ConfigResource::Topic("pair".into()), &one, false).await.expect("set");
     for node in [1, 2] {
         cluster.goes_on(&workload);
         cluster.kill(node);

@@ -2,7 +2,7 @@
 
 use synod_log::key::PartitionKey;
 
-use synod_node::partition::{Acks, AppendOutcome, Appended};
+use synod_node::partition::{AppendOutcome, Appended};
 
 use crate::workloads::request::is_definite;
 
@@ -66,10 +66,10 @@ impl History {
     }
 
     /// Notes what a broker said, whether or not the client hears it.
-    pub(crate) fn answered(&mut self, id: u64, acks: Acks, outcome: &Option<AppendOutcome>) {
+    pub(crate) fn answered(&mut self, id: u64, outcome: &Option<AppendOutcome>) {
         let Some(batch) = self.batch_mut(id) else { return };
         match outcome {
-            Some(Ok(Appended { base_offset, .. })) if acks == Acks::All => {
+            Some(Ok(Appended { base_offset, .. })) => {
                 batch.acked_at = Some(*base_offset);
             }
             Some(Err(error)) if is_definite(*error) => batch.denied += 1,

@@ -259,5 +259,6 @@ fn topic_config(config: &Config, options: &Options) -> TopicConfig {
     topic.segment_size = options.tuning.segment_size;
     topic.index_interval_size = options.tuning.index_interval_size;
     topic.min_in_sync_replicas = options.tuning.min_in_sync;
+    topic.allows_lone_replica = options.tuning.min_in_sync == 1;
     topic
 }

@@ -183,7 +183,14 @@ impl World {
         Ask::ChangeReplicas(ChangeReplicas { partitions, may_change_count: true })
     }
 
-    pub(crate) fn ask(&mut self, ask: Ask) {
+    pub(crate) fn ask(&mut self, mut ask: Ask) {
+        if let Ask::CreateTopics(request) = &mut ask {
+            // Only a topic's own value lets one of two replicas continue alone.
+            let min_in_sync = self.options.tuning.min_in_sync.to_string();
+            for topic in request.topics.iter_mut().filter(|it| it.replication_factor == Some(2)) {
+                topic.configs.push(("min.insync.replicas".into(), Some(min_in_sync.clone())));
+            }
+        }
         let (request, answer) = ControllerRequest::new(ask);
         self.admin.in_flight = Some(answer);
         self.hand_in(request);

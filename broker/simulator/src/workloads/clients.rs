@@ -129,11 +129,11 @@ impl Clients {
         let producer = |random: &mut Random| {
             let manner =
                 random.pick(&[Manner::Idempotent, Manner::Idempotent, Manner::Plain, Manner::Once]);
-            // What a failover drops, a deduplicated producer cannot go on from.
+            // Kafka's clients require `acks=all` for idempotence.
             let all = manner == Manner::Idempotent || random.chance(60);
             let key = key_of(partition(random));
             Producer {
-                acks: if all { Acks::All } else { Acks::Leader },
+                acks: if all { Acks::All } else { Acks::One },
                 id: random.range(1_000, 1 << 40) as i64,
                 most_in_flight: random.pick(&[1, 5]),
                 ..Producer::new(key, manner)
@@ -334,7 +334,6 @@ impl World {
             format_args!("batch {} attempt {}: {outcome:?}", produce.id, produce.attempt),
         );
         if let Some(Ok(Appended { base_offset, .. })) = outcome
-            && produce.acks == Acks::All
             && !self.is_purged(produce.key)
             && !self.options.has_two_histories
             && (!self.unseen.contains(&produce.key)
@@ -342,7 +341,7 @@ impl World {
         {
             s05_acked::acked(&self.history, &self.invariants.decided, produce.id, *base_offset)?;
         }
-        self.history.answered(produce.id, produce.acks, outcome);
+        self.history.answered(produce.id, outcome);
         let at = self.now + self.random.range(100, MS);
         self.agenda.add(at, Event::Answer(answered));
         Ok(())

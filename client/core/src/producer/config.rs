@@ -18,7 +18,8 @@ pub enum Acks {
     /// A majority of the replicas (Synod), or all replicas in sync (Apache Kafka).
     #[default]
     All,
-    /// The leader alone; a failover may drop the record.
+    /// `acks=1`. Synod waits for a majority, unless the topic sets `leader.acks.enable`. Kafka
+    /// waits for the leader alone, so a failover may drop the record.
     Leader,
     /// No acknowledgement: the broker sends no response, so its errors go unnoticed.
     None,

@@ -1,6 +1,7 @@
 //! Recovery of partitions that have lost the majority of their voters.
 //!
-//! With two replicas a majority is both, so either has every decided batch and may continue alone.
+//! With two replicas a majority is both, so either has every decided batch. It continues alone
+//! if the topic accepts acknowledgements from one disk, or in order to replace the other for good.
 //! The other returns as an adding replica, and cannot be the survivor until it is fully added.
 
 use std::collections::BTreeSet;
@@ -31,8 +32,7 @@ pub fn unblock(
     let leadership = Leadership::new(image, connectivity);
     let needs_both = |key| {
         let topic = image.stored_topic(TopicId::of(key));
-        topic
-            .is_none_or(|it| TopicConfig::new(it, &context.configs(image)).min_in_sync_replicas > 1)
+        topic.is_none_or(|it| !TopicConfig::new(it, &context.configs(image)).allows_lone_replica)
     };
     let records = image.partitions().filter_map(|(key, known)| {
         let with_space = only_one_with_space(image, connectivity, known, full);

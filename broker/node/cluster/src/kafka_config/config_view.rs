@@ -428,6 +428,8 @@ mod tests {
             index_interval_size: 4096,
             max_batch_size: 1_048_588,
             min_in_sync_replicas: 1,
+            allows_lone_replica: false,
+            leader_acks: false,
             timestamp_type: crate::kafka_config::TimestampType::LogAppendTime,
             timestamp_before_max: Duration::from_millis(i64::MAX as u64),
             timestamp_after_max: Duration::from_secs(3600),

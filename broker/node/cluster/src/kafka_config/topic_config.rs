@@ -49,6 +49,10 @@ pub struct TopicConfig {
     /// Replicas that must be following for produce with `acks=all` to be taken at all; more than
     /// the partition has mean all it has. It never lowers the majority that an answer stands for.
     pub min_in_sync_replicas: u32,
+    /// One of two replicas may acknowledge alone: the topic itself sets `min.insync.replicas=1`.
+    pub allows_lone_replica: bool,
+    /// The leader acknowledges `acks=1` after its own sync, before a majority has the batch.
+    pub leader_acks: bool,
     /// Whose time a record's timestamp is.
     pub timestamp_type: TimestampType,
     /// How far behind the broker's clock a producer's timestamp may be.
@@ -196,6 +200,11 @@ impl TopicConfig {
             index_interval_size: size("index.interval.bytes"),
             max_batch_size: size("max.message.bytes"),
             min_in_sync_replicas: size("min.insync.replicas"),
+            allows_lone_replica: topic
+                .configs
+                .get("min.insync.replicas")
+                .is_some_and(|it| it == "1"),
+            leader_acks: text("leader.acks.enable") == "true",
             timestamp_type: match text("message.timestamp.type").as_str() {
                 "LogAppendTime" => TimestampType::LogAppendTime,
                 // Delays count from the timestamp, so it must not be the producer's.
@@ -226,10 +235,16 @@ impl TopicConfig {
     }
 
     /// The settings of the same topic while it is soft-deleted. Retention pauses, because no
-    /// attached service holds it back. A majority is enough to end an open transaction.
+    /// attached service holds it back. Any leader is enough to end an open transaction.
     #[must_use]
     pub fn soft_deleted(self) -> Self {
-        Self { is_deleted: true, delete: false, min_in_sync_replicas: 1, ..self }
+        Self {
+            is_deleted: true,
+            delete: false,
+            min_in_sync_replicas: 1,
+            allows_lone_replica: true,
+            ..self
+        }
     }
 }
 

@@ -71,6 +71,7 @@ pub static EXTRA_TOPIC_KEYS: &[&ConfigKey] = &[
     &DELETION_PROTECTION,
     &FENCE_LOCK,
     &FINISHED_RETENTION,
+    &LEADER_ACKS,
     &RECORD_PROTECTION,
     &SCHEDULE_PAUSED,
     &SCHEDULE_TARGET,
@@ -153,6 +154,16 @@ pub static DELETION_PROTECTION: ConfigKey = key!(
     Acts,
     [],
     "Whether requests to delete this topic are rejected. Retention and DeleteRecords still apply."
+);
+
+static LEADER_ACKS: ConfigKey = key!(
+    "leader.acks.enable",
+    Boolean = "false",
+    Rule::Any,
+    Acts,
+    [],
+    "Whether acks=1 is acknowledged after the leader's own sync instead of a majority's. A \
+     failover then drops the acknowledged records that no other replica has."
 );
 
 /// Forbids deleting a topic's records before their retention ends.
@@ -395,8 +406,9 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Acts,
         [same("min.insync.replicas")],
         "The minimum number of in-sync replicas for an acks=all produce to be accepted; a value \
-         above the replication factor means all replicas. With any value, an acks=all response \
-         means that the records are durable on a majority."
+         above the replication factor means all replicas. With any value, a response means that \
+         the records are durable on a majority. Only a topic that sets 1 itself lets one of two \
+         replicas continue alone."
     ),
     key!(
         "preallocate",

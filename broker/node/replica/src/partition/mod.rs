@@ -174,7 +174,7 @@ impl Partition {
             held: OnDemand::default(),
             answers: OnDemand::default(),
             leader_assignment: None,
-            in_sync: InSync::new(view.config().min_in_sync_replicas),
+            in_sync: InSync::new(&view.config()),
             producer_limit: ProducerLimit::default(),
             own_start: 0,
             is_short: false,

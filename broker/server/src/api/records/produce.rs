@@ -106,7 +106,7 @@ pub(crate) async fn start(
     let request: ProduceRequest = call.body(reader)?;
     let acks = match request.acks {
         0 => Some(Acks::None),
-        1 => Some(Acks::Leader),
+        1 => Some(Acks::One),
         -1 => Some(Acks::All),
         _ => None,
     };

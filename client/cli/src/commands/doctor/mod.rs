@@ -217,11 +217,11 @@ fn singles(topics: &[Arc<Topic>]) -> Option<Finding> {
     Some(cluster_finding("singles", Status::Warning, detail))
 }
 
-/// Topics with two replicas, which survive the loss of one but of no second.
+/// Topics with two replicas, which need both.
 fn pairs(topics: &[Arc<Topic>]) -> Option<Finding> {
     let detail = format!(
-        "with 2 replicas, writes are stored on only one disk or rejected while either broker is \
-         down: {}",
+        "with 2 replicas, a partition stops while either broker is down, unless its topic sets \
+         min.insync.replicas=1: {}",
         with_replicas(topics, 2)?
     );
     Some(cluster_finding("pairs", Status::Warning, detail))

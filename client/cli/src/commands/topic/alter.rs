@@ -124,8 +124,8 @@ async fn apply(
     reassign::start(admin, &targets).await?;
     if args.replicas == Some(2) {
         complain(
-            "warning: with 2 replicas, writes are stored on only one disk or rejected while \
-             either broker is down",
+            "warning: with 2 replicas, a partition stops while either broker is down, unless its \
+             topic sets min.insync.replicas=1",
         );
     }
     match args.wait {

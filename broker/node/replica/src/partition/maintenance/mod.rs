@@ -52,7 +52,7 @@ impl Partition {
     pub fn apply_config(&mut self, broker: &Config) {
         let config = self.view.config();
         self.log.set_config(log_config(&config, broker));
-        self.in_sync.set_min_count(config.min_in_sync_replicas);
+        self.in_sync.configure(&config);
     }
 
     /// Takes from the metadata which records are in the object store, or come from elsewhere.

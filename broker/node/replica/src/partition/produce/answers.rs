@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use synod_cluster::reply::Reply;
 
-use crate::partition::{Acks, AppendError, AppendSlot, Appended, MemoryShare};
+use crate::partition::{AppendError, AppendSlot, Appended, MemoryShare};
 
 /// Maximum number of pending DeleteRecords requests per partition.
 const WAITING_DELETIONS: usize = 1024;
@@ -15,6 +15,17 @@ pub(crate) struct Waiting {
     pub(crate) end: u64,
     pub(crate) slot: AppendSlot,
     pub(crate) appended: Appended,
+    pub(crate) awaited: Awaited,
+}
+
+/// The event that acknowledges a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Awaited {
+    Nothing,
+    LeaderSync,
+    Decision,
+    /// The decision, and a sync on as many replicas as the topic requires.
+    EnoughReplicas,
 }
 
 /// A request that waits until the records before `end` are deleted.
@@ -27,9 +38,9 @@ struct Deletion {
 /// The pending client requests of one replica.
 #[derive(Debug, Default)]
 pub(crate) struct Answers {
-    /// Producers that wait for the decision (`acks=all`), by offset.
+    /// Producers that wait for the decision, or for more replicas, by offset.
     undecided: VecDeque<Waiting>,
-    /// Producers that wait for the leader's own sync (`acks=1`), by offset.
+    /// Producers that wait for the leader's own sync, by offset.
     unsynced: VecDeque<Waiting>,
     /// The ends of the batches that are not yet both decided and synced here, and their requests.
     unfinished: VecDeque<(u64, MemoryShare)>,
@@ -39,14 +50,14 @@ pub(crate) struct Answers {
 }
 
 impl Answers {
-    /// Queues a batch until it is as durable as `acks` requires.
-    pub(crate) fn wait(&mut self, waiting: Waiting, acks: Acks) {
+    /// Queues a batch until it is as durable as its producer requires.
+    pub(crate) fn wait(&mut self, waiting: Waiting) {
         self.leaderless_ticks = 0;
         self.unfinished.extend(waiting.slot.share().map(|share| (waiting.end, share)));
-        match acks {
-            Acks::All => self.undecided.push_back(waiting),
-            Acks::Leader => self.unsynced.push_back(waiting),
-            Acks::None => waiting.slot.fill(Ok(waiting.appended)),
+        match waiting.awaited {
+            Awaited::Decision | Awaited::EnoughReplicas => self.undecided.push_back(waiting),
+            Awaited::LeaderSync => self.unsynced.push_back(waiting),
+            Awaited::Nothing => waiting.slot.fill(Ok(waiting.appended)),
         }
     }
 
@@ -82,7 +93,20 @@ impl Answers {
         answer(&mut self.undecided, acked_end, Ok);
     }
 
-    /// Acknowledges the `acks=1` batches that end at or before `synced_end`.
+    /// Acknowledges the decided batches that need no more than a majority, also behind others that
+    /// still wait for `min.insync.replicas`.
+    pub(crate) fn decided(&mut self, decided_end: u64) {
+        let mut index = 0;
+        while let Some(waiting) = self.undecided.get(index).filter(|it| it.end <= decided_end) {
+            if waiting.awaited == Awaited::EnoughReplicas {
+                index += 1;
+            } else if let Some(Waiting { slot, appended, .. }) = self.undecided.remove(index) {
+                slot.fill(Ok(appended));
+            }
+        }
+    }
+
+    /// Acknowledges the batches that wait for the leader's sync and end at or before `synced_end`.
     pub(crate) fn synced(&mut self, synced_end: u64) {
         answer(&mut self.unsynced, synced_end, Ok);
     }

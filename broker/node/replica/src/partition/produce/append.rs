@@ -18,9 +18,10 @@ use super::fence::Claim;
 pub enum Acks {
     /// No acknowledgement (`acks=0`).
     None,
-    /// Synced on the leader (`acks=1`); a change of leader may drop it.
-    Leader,
-    /// Decided: synced on a majority of the replicas (`acks=all`).
+    /// Decided: synced on a majority of the replicas (`acks=1`). Only `leader.acks.enable` lowers
+    /// that to the leader's own sync, which a change of leader may drop.
+    One,
+    /// Decided, and held by at least `min.insync.replicas` replicas (`acks=all`).
     All,
 }
 

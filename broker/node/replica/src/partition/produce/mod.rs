@@ -16,7 +16,7 @@ use std::iter;
 use std::sync::Arc;
 
 use admission::Admission;
-use answers::Waiting;
+use answers::{Awaited, Waiting};
 use append::{Stored, Verdict};
 use producer_limit::ProducerLimit;
 use smallvec::SmallVec;
@@ -100,7 +100,13 @@ impl Partition {
         let Produced { item, acks, slot } = produced;
         let (header, connection) = (*item.batch.header(), item.connection);
         let config = self.view.config();
-        let verdict = self.check_leads(acks).and_then(|()| self.admission(&config).check(&item));
+        let awaited = match acks {
+            Acks::None => Awaited::Nothing,
+            Acks::One if config.leader_acks => Awaited::LeaderSync,
+            Acks::One => Awaited::Decision,
+            Acks::All => Awaited::EnoughReplicas,
+        };
+        let verdict = self.check_leads(awaited).and_then(|()| self.admission(&config).check(&item));
         let outcome = match verdict {
             Ok(Verdict::Append) => self.write_item(item, &config, now, written)?,
             Ok(Verdict::Repeated(stored)) => Ok(stored),
@@ -110,7 +116,7 @@ impl Partition {
             Ok(Stored { base_offset, end, log_append_time }) => {
                 let log_start_offset = self.view.start();
                 let appended = Appended { base_offset, log_append_time, log_start_offset };
-                self.answers.wait(Waiting { end, slot, appended }, acks);
+                self.answers.wait(Waiting { end, slot, appended, awaited });
             }
             Err(error) => {
                 match error.for_later_batches() {
@@ -158,15 +164,21 @@ impl Partition {
         }))
     }
 
-    /// Rejects a batch if this replica is not a ready leader, or if `acks=all` and too few replicas
-    /// are in sync. A follower must not even check for duplicates: its log may still be overruled.
-    fn check_leads(&mut self, acks: Acks) -> Result<(), AppendError> {
+    /// Rejects a batch if this replica is not a ready leader, or if too few replicas are in sync
+    /// to acknowledge it. A follower must not even check for duplicates: its log may still be
+    /// overruled.
+    fn check_leads(&mut self, awaited: Awaited) -> Result<(), AppendError> {
         if !self.is_ready() {
             let refusal = self.replica.check_propose(1).err().map(|refusal| self.refusal(refusal));
             return Err(refusal.unwrap_or(AppendError::NotReady));
         }
         let needed = self.in_sync.needed();
-        if acks != Acks::All || needed <= 1 || self.in_sync_count() >= needed {
+        let counts_replicas = match awaited {
+            Awaited::Nothing | Awaited::LeaderSync => false,
+            Awaited::Decision => self.in_sync.lacks_second_replica(),
+            Awaited::EnoughReplicas => true,
+        };
+        if !counts_replicas || needed <= 1 || self.in_sync_count() >= needed {
             return Ok(());
         }
         self.look_at_followers(0);
@@ -306,6 +318,9 @@ impl Partition {
         if self.answers.has_undecided() {
             let acked_end = self.acked_end();
             self.answers.acked(acked_end);
+            if acked_end < self.replica.decided_end() && !self.in_sync.lacks_second_replica() {
+                self.answers.decided(self.replica.decided_end());
+            }
         }
         self.answers.synced(self.replica.durable_end());
     }

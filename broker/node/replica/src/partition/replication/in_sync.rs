@@ -3,6 +3,7 @@
 //! Safety does not depend on the ISR. It is used to reject produce requests under
 //! `min.insync.replicas`, for metrics, and to decide whether a replica may take leadership back.
 
+use synod_cluster::kafka_config::TopicConfig;
 use synod_cluster::limits::{IN_SYNC_LAG_TICKS, LAGGING_TICKS};
 use synod_paxos::{FollowerStatus, NodeId};
 
@@ -11,6 +12,8 @@ use synod_paxos::{FollowerStatus, NodeId};
 pub(crate) struct InSync {
     /// The topic's `min.insync.replicas`.
     min_count: u32,
+    /// The topic lets one of two replicas acknowledge alone.
+    allows_lone_replica: bool,
     /// One of two replicas is absent, and the other continues as the only voter.
     pub(crate) has_absent: bool,
     /// The size of the replica set that this replica was last assigned to lead.
@@ -31,13 +34,20 @@ struct Follower {
 }
 
 impl InSync {
-    pub(crate) fn new(min_count: u32) -> InSync {
-        let followers = Vec::new();
-        InSync { min_count, has_absent: false, voter_count: 1, followers, decided_before: 0 }
+    pub(crate) fn new(config: &TopicConfig) -> InSync {
+        InSync {
+            min_count: config.min_in_sync_replicas,
+            allows_lone_replica: config.allows_lone_replica,
+            has_absent: false,
+            voter_count: 1,
+            followers: Vec::new(),
+            decided_before: 0,
+        }
     }
 
-    pub(crate) fn set_min_count(&mut self, min_count: u32) {
-        self.min_count = min_count;
+    pub(crate) fn configure(&mut self, config: &TopicConfig) {
+        self.min_count = config.min_in_sync_replicas;
+        self.allows_lone_replica = config.allows_lone_replica;
     }
 
     pub(crate) fn set_voter_count(&mut self, count: usize) {
@@ -46,8 +56,13 @@ impl InSync {
 
     /// Number of replicas that must hold a batch before it is acknowledged.
     pub(crate) fn needed(&self) -> usize {
-        let most = if self.has_absent { self.voter_count.max(2) } else { self.voter_count };
-        (self.min_count as usize).min(most.into())
+        let least = if self.lacks_second_replica() { 2 } else { 1 };
+        (self.min_count as usize).min(self.voter_count.into()).max(least)
+    }
+
+    /// Whether a decision may rest on one of two disks, although the topic does not accept that.
+    pub(crate) fn lacks_second_replica(&self) -> bool {
+        self.has_absent && !self.allows_lone_replica
     }
 
     /// Whether every decided batch is on enough replicas.
@@ -133,8 +148,13 @@ impl InSync {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::topic_config;
 
     const NODE: NodeId = NodeId(2);
+
+    fn with_min_count(min_in_sync_replicas: u32) -> InSync {
+        InSync::new(&TopicConfig { min_in_sync_replicas, ..topic_config() })
+    }
 
     fn look(in_sync: &mut InSync, match_end: Option<u64>, silent_ticks: u64, decided_end: u64) {
         let status = FollowerStatus { match_end, silent_ticks, inflight_size: 0 };
@@ -143,7 +163,7 @@ mod tests {
 
     #[test]
     fn follower_is_in_sync_while_in_contact_and_within_the_lag_limit() {
-        let mut in_sync = InSync::new(3);
+        let mut in_sync = with_min_count(3);
         let count = |in_sync: &InSync| in_sync.count(|_| true);
         assert_eq!(count(&in_sync), 1, "the leader alone");
         look(&mut in_sync, None, 0, 10);
@@ -169,7 +189,15 @@ mod tests {
 
     #[test]
     fn min_in_sync_count_is_capped_at_the_voter_count() {
-        let needed = |voter_count| InSync { voter_count, ..InSync::new(3) }.needed();
+        let needed = |voter_count| InSync { voter_count, ..with_min_count(3) }.needed();
         assert_eq!([1, 2, 3, 5].map(needed), [1, 2, 3, 3]);
+    }
+
+    #[test]
+    fn survivor_of_two_replicas_is_enough_only_if_the_topic_allows_it() {
+        let survivor = || InSync { has_absent: true, ..with_min_count(1) };
+        assert_eq!(survivor().needed(), 2);
+        assert_eq!(InSync { allows_lone_replica: true, ..survivor() }.needed(), 1);
+        assert_eq!(with_min_count(1).needed(), 1, "a partition with one replica");
     }
 }

@@ -95,9 +95,11 @@ fn new_leader_awaits_a_slow_follower_for_a_limited_time() {
 fn leader_that_knows_of_its_successor_acknowledges_only_decided_batches() {
     for (cut, expected) in [(vec![], Ok(0)), (vec![NodeId(1)], Err(AppendError::Unknown))] {
         let mut cluster = Cluster::led();
+        let config = TopicConfig { leader_acks: true, ..topic_config() };
+        cluster.partition(1).configure(shared(config), &Config::default());
         cluster.cut = cut;
         cluster.assign_leader(2);
-        let answer = cluster.node(1).append(plain(&["a"]), Acks::Leader);
+        let answer = cluster.node(1).append(plain(&["a"]), Acks::One);
         cluster.node(1).sync();
         assert_eq!(outcome(&answer), None);
         cluster.quiesce();

@@ -9,7 +9,7 @@ use super::*;
 fn batch_is_not_acked_or_visible_before_its_sync_and_mark_are_durable() {
     let mut harness = Harness::ready();
     let mut first = harness.append(plain(&["a", "b"]), Acks::All);
-    let mut second = harness.append(plain(&["c"]), Acks::Leader);
+    let mut second = harness.append(plain(&["c"]), Acks::One);
     assert_eq!((base_of(&mut first), base_of(&mut second)), (None, None));
     harness.sync();
     assert_eq!((base_of(&mut first), base_of(&mut second)), (None, None), "no mark yet");

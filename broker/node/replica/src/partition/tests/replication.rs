@@ -359,9 +359,36 @@ fn min_insync_replicas_is_enforced_before_and_after_the_append() {
     assert_eq!(outcome(&mut after), Err(AppendError::NotEnoughReplicasAfterAppend));
     let mut before = cluster.node(1).append(plain(&["c"]), Acks::All);
     assert_eq!(outcome(&mut before), Err(AppendError::NotEnoughReplicas));
-    let mut one = cluster.node(1).append(plain(&["d"]), Acks::Leader);
+    let mut one = cluster.node(1).append(plain(&["d"]), Acks::One);
     cluster.run(1);
-    assert_eq!(ok(&mut one), 2, "acks=1 needs no follower");
+    assert_eq!(ok(&mut one), 2, "acks=1 needs only a majority");
+}
+
+#[test]
+fn acks_1_is_acknowledged_behind_a_batch_that_waits_for_min_insync_replicas() {
+    let mut cluster = Cluster::led();
+    let config = TopicConfig { min_in_sync_replicas: 3, ..topic_config() };
+    cluster.partition(1).configure(shared(config), &Config::default());
+    cluster.run(2);
+    cluster.cut = vec![NodeId(3)];
+    let all = cluster.node(1).append(plain(&["a"]), Acks::All);
+    let mut one = cluster.node(1).append(plain(&["b"]), Acks::One);
+    cluster.run(3);
+    assert_eq!(ok(&mut one), 1);
+    assert!(all.try_recv().is_err(), "it is on only two of three replicas");
+}
+
+#[test]
+fn acks_1_waits_for_a_majority_unless_the_topic_enables_leader_acks() {
+    for leader_acks in [false, true] {
+        let mut cluster = Cluster::led();
+        let config = TopicConfig { leader_acks, ..topic_config() };
+        cluster.partition(1).configure(shared(config), &Config::default());
+        cluster.cut = vec![NodeId(2), NodeId(3)];
+        let answer = cluster.node(1).append(plain(&["a"]), Acks::One);
+        cluster.run(2);
+        assert_eq!(answer.try_recv().is_ok(), leader_acks);
+    }
 }
 
 /// The batches that a replica missed were trimmed. It restarts its log from the leader or, as a
