@@ -5,6 +5,7 @@
 //! printed, not asserted: timeouts only detect a cluster that does not recover.
 //! `docs/internals/testing.md` lists the variables that make the runs longer.
 
+mod acks;
 mod aimed;
 mod answers;
 mod clocks;

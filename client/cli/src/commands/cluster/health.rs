@@ -4,9 +4,12 @@ use clap::Args;
 
 use std::time::Duration;
 
+use synod_client_core::admin::Admin;
+
 use crate::access::admin_args::AdminArgs;
 use crate::access::connect::parse_timeout;
 use crate::inspection::deadline::Deadline;
+use crate::inspection::restart_risks;
 use crate::inspection::survey::{Problem, Survey};
 use crate::reports::Health;
 use crate::terminal::output::{Failure, complain, print};
@@ -21,7 +24,7 @@ Example of a rolling restart:
   done
 
 The exit code is 0 if the cluster is healthy and 1 otherwise. Each cause is
-reported once.")]
+reported once. A healthy cluster also names the topics that a restart stops.")]
 pub struct HealthArgs {
     /// Wait until the cluster is healthy, for at most SECONDS (300 if omitted)
     #[arg(
@@ -41,7 +44,10 @@ pub struct HealthArgs {
 /// every replica is there, intact, and in sync.
 pub(crate) async fn run(args: HealthArgs) -> Result<(), Failure> {
     let health = match args.wait {
-        None => judge(&Survey::take_settled(&args.admin.admin().await?).await?),
+        None => {
+            let admin = args.admin.admin().await?;
+            judge(&admin, &Survey::take_settled(&admin).await?).await
+        }
         Some(limit) => wait(&args, limit).await?,
     };
     let problem_count = health.problems.len();
@@ -65,15 +71,25 @@ fn print_health(health: &Health) -> Result<(), Failure> {
     health.warnings.iter().try_for_each(|warning| print(&format!("warning: {warning}\n")))
 }
 
-fn judge(survey: &Survey) -> Health {
+async fn judge(admin: &Admin, survey: &Survey) -> Health {
     let problems: Vec<String> = survey.problems().iter().map(Problem::text).collect();
+    let mut warnings: Vec<String> = survey.warnings.iter().map(Problem::text).collect();
+    // A healthy cluster is the signal for the next restart. That a single broker stops is no news.
+    if problems.is_empty() && survey.has_details() && survey.broker_count() > 1 {
+        warnings.extend(restart_risks::warnings(admin, &survey.topics).await);
+    }
     Health {
         healthy: problems.is_empty(),
         brokers: survey.cluster.brokers.len(),
         partitions: survey.topics.iter().map(|topic| topic.partitions.len()).sum(),
         problems,
-        warnings: survey.warnings.iter().map(Problem::text).collect(),
+        warnings,
     }
+}
+
+async fn look(args: &HealthArgs) -> Result<Health, Failure> {
+    let admin = args.admin.admin().await?;
+    Ok(judge(&admin, &Survey::take(&admin).await?).await)
 }
 
 /// Looks again until all is well or time is up, and says on standard error what it waits for.
@@ -82,10 +98,7 @@ async fn wait(args: &HealthArgs, limit: Duration) -> Result<Health, Failure> {
     let mut told = String::new();
     loop {
         // All brokers that were named may be down for a moment.
-        let seen = match args.admin.admin().await {
-            Ok(admin) => Survey::take(&admin).await.map(|it| judge(&it)).map_err(Failure::from),
-            Err(failure) => Err(failure),
-        };
+        let seen = look(args).await;
         let missing = match &seen {
             Ok(health) if health.healthy => return seen,
             Ok(health) => health.problems.join("; "),
