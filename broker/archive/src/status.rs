@@ -94,7 +94,7 @@ fn paused_retention(image: &MetadataImage, config: &Config) -> Option<Vec<String
 pub(crate) fn default_warnings(old: &ConfigMap, new: &ConfigMap) -> Vec<String> {
     if old.is_empty() {
         return vec![
-            "the backup lacks the old cluster's [topic_defaults]; compare them yourself".into(),
+            "the earlier settings are not known; check each topic's retention yourself".into(),
         ];
     }
     let changed = old.iter().filter_map(|(name, before)| {

@@ -205,6 +205,11 @@ impl Context {
         ConfigView { image, statics: self.broker().statics(), broker: self.broker().id() }
     }
 
+    /// The cluster's `delete.topic.enable`.
+    pub(crate) fn may_delete_topics(&self) -> bool {
+        self.image().may_delete_topics(self.config().delete_topic_enable)
+    }
+
     /// The partitions hosted here.
     pub(crate) fn partitions(&self) -> &Directory {
         self.broker().directory()

@@ -571,6 +571,7 @@ fn group_parts(
             incarnation_history: starts.incarnation_history(),
             level: LEVEL,
             address: Some(peers.address().to_string()),
+            policy: synod_node::metadata::policy::declarations(config),
         },
         starts: starts.clone(),
         new_cluster_id: storage.data_dir.identity().cluster_id.to_string(),

@@ -201,13 +201,13 @@ static GENERAL: &[Setting] = &[
         auto_create_topics,
         "Whether a topic is created automatically when a client requests it, as in Kafka."
     ),
-    setting!(delete_topic_enable, "Whether this broker accepts requests to delete topics."),
+    setting!(delete_topic_enable, "Whether the cluster accepts requests to delete topics."),
     setting!(num_partitions, 1..=10_000, "Default number of partitions of a new topic."),
     setting!(
         default_replication_factor,
         1..=7,
-        "Default replication factor of a new topic. Default: 3 in a cluster of three or more \
-         brokers."
+        "Default replication factor of a new topic. Default: the number of brokers, up to 3, and \
+         topics gain replicas as brokers join."
     ),
     setting!(
         producer_id_expiration,
@@ -380,7 +380,7 @@ static GENERAL: &[Setting] = &[
         groups.offsets_replication_factor,
         1..=7,
         "Replication factor of __consumer_offsets, __synod_kv and __synod_schemas. \
-         Default: 3 in a cluster of three or more brokers."
+         Default: the number of brokers, up to 3."
     ),
     setting!(
         groups.min_session_timeout,
@@ -406,7 +406,7 @@ static GENERAL: &[Setting] = &[
     setting!(
         groups.offsets_retention,
         MINUTE..=MINUTE * i32::MAX as u32,
-        "How long the committed offsets of an empty group are kept."
+        "How long the offsets of an empty group are kept, unless it has unread records."
     ),
     setting!(
         groups.offsets_retention_check_interval,
@@ -421,8 +421,7 @@ static GENERAL: &[Setting] = &[
     setting!(
         transactions.state_replication_factor,
         1..=7,
-        "Replication factor of __transaction_state. Default: 3 in a cluster of three or more \
-         brokers."
+        "Replication factor of __transaction_state. Default: the number of brokers, up to 3."
     ),
     setting!(
         transactions.max_timeout,

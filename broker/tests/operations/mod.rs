@@ -17,3 +17,4 @@ mod lag;
 mod logging;
 mod machines;
 mod ownership;
+mod policy;

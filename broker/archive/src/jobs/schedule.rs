@@ -76,8 +76,9 @@ fn backoff_ms(failure_count: u32, period_ms: u64) -> u64 {
 
 async fn expire(archive: &Archive) -> Result {
     let config = &archive.config.backup;
-    let oldest_ms = archive.now().expiry_ms().saturating_sub_unsigned(millis(config.retention));
     let image = archive.image();
+    let retention_ms = millis(image.backup_retention(config.retention));
+    let oldest_ms = archive.now().expiry_ms().saturating_sub_unsigned(retention_ms);
     let is_verifying = config.verify_size_per_day.0 > 0;
     let mut result = Ok(());
     for info in expired(image.catalog(), oldest_ms, is_verifying) {

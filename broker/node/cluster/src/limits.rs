@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+/// The replicas of a topic without a factor of its own, in a cluster that has the brokers for them.
+pub const DEFAULT_REPLICAS: usize = 3;
+
 /// Fetch sessions kept for incremental fetches (KIP-227's default for a broker).
 pub const FETCH_SESSIONS: usize = 1000;
 

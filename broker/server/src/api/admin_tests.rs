@@ -99,6 +99,7 @@ pub(super) async fn register(
     let (broker, incarnation_history) = (BrokerId(broker), IncarnationHistory::NEW);
     let request = RegisterBroker {
         address: None,
+        policy: Default::default(),
         broker,
         incarnation,
         endpoints,

@@ -279,6 +279,7 @@ mod tests {
             assert_eq!(error, AdminErrorKind::InvalidReplicationFactor, "no broker yet");
             let registration = RegisterBroker {
                 address: None,
+                policy: Default::default(),
                 broker: BrokerId(1),
                 incarnation: IncarnationId([1; 16]),
                 endpoints: Vec::new(),

@@ -324,6 +324,7 @@ impl Machine {
                 incarnation_history: introduction.incarnation_history.clone(),
                 level: self.level,
                 address: None,
+                policy: synod_node::metadata::policy::declarations(&setting.config),
             },
             starts: data_dir.starts().clone(),
             new_cluster_id: setting.cluster_id.into(),

@@ -116,13 +116,6 @@ impl<'a> Node<'a> {
         }
     }
 
-    /// Adds a setting that follows from the node's role, unless another key sets it.
-    fn add_default(&mut self, setting: &str, value: &str) {
-        if !self.outcomes.iter().flat_map(|it| &it.settings).any(|it| it.0 == setting) {
-            self.add(&[ROLES], setting, value);
-        }
-    }
-
     fn warn(&mut self, key: &str, note: &str) {
         if let Some(outcome) = self.outcome(key) {
             outcome.status = if outcome.settings.is_empty() { Ignored } else { Translated };
@@ -289,8 +282,6 @@ impl<'a> Node<'a> {
         self.add(&[ROLES], "start_drained", "true");
         self.add(&[ROLES], LISTENERS, "CONTROLLER://127.0.0.1:0");
         self.add(&[ROLES], PROTOCOLS, &format!("CONTROLLER:{protocol}"));
-        // It does not know the brokers' retention, and may hold replicas while they are too few.
-        self.add_default("topic_defaults.retention.ms", "-1");
         self.warn(ROLES, "this node is a drained broker; Synod needs no dedicated controllers");
     }
 }

@@ -222,7 +222,7 @@ fn a_dedicated_controller_is_drained_and_a_plain_broker_joins() {
     ));
     assert!(controller.start_drained);
     assert_eq!(listeners(&controller), "CONTROLLER/PLAINTEXT/127.0.0.1:0");
-    assert_eq!(controller.topic_defaults["retention.ms"], "-1");
+    assert!(controller.topic_defaults.is_empty(), "it follows the cluster's policy");
     assert_eq!(controller.peer_advertise.unwrap().to_string(), "c:9093");
 
     let broker = format!("{quorum}\nprocess.roles=broker\nlisteners=PLAINTEXT://b:9092");

@@ -187,7 +187,7 @@ pub struct Logging {
 }
 
 const MIB: u64 = 1 << 20;
-use crate::metadata::replication_factor::DEFAULT_REPLICAS;
+use crate::limits::DEFAULT_REPLICAS;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -359,9 +359,13 @@ impl Config {
         let open = [
             "node_id",
             "peer_listen",
-            "default_replication_factor",
             "groups.offsets_replication_factor",
             "transactions.state_replication_factor",
+            "default_replication_factor",
+            "backup.retention",
+            "delete_topic_enable",
+            "deleted_topic_retention",
+            "groups.offsets_retention",
         ];
         self.chosen = open.into_iter().filter(|key| is_set(key)).collect();
         self.fit_memory(&is_set);

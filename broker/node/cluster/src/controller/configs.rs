@@ -22,6 +22,7 @@ use crate::kafka_config::topic_config_table::{check_together, topic_key};
 use crate::metadata::cordon::{MAINTENANCE, is_operation};
 use crate::metadata::error::{AdminError, AdminErrorKind as Kind};
 use crate::metadata::image::ConfigMap;
+use crate::metadata::policy::is_policy;
 use crate::metadata::record::ConfigScope;
 use crate::metadata::replication_factor::WANTED_REPLICAS;
 use crate::metadata::{MetadataImage, MetadataRecord};
@@ -77,8 +78,10 @@ fn resource_records(
     check_distinct(change)?;
     let before = image.configs(scope);
     let mut after = before.clone();
-    // A drain or a maintenance ends only by a request that names it.
-    after.retain(|name, _| !change.replace || is_operation(name) || name == WANTED_REPLICAS);
+    // The controller's own entries, such as a drain, end only by a request that names them.
+    after.retain(|name, _| {
+        !change.replace || is_operation(name) || is_policy(name) || name == WANTED_REPLICAS
+    });
     for change in &change.changes {
         apply(&mut after, scope, change, &view)?;
     }

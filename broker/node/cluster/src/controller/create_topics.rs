@@ -11,10 +11,11 @@ use crate::controller::placement::Placement;
 use crate::controller::request::{CreateTopics, CreatedTopic, NewTopic, Outcomes};
 use crate::kafka_config::config_key::nearest;
 use crate::kafka_config::topic_config_table::{TOPIC_KEYS, check_together, topic_key};
+use crate::limits::DEFAULT_REPLICAS;
 use crate::metadata::archive::{Job, Task};
 use crate::metadata::error::{AdminError, AdminErrorKind as Kind};
 use crate::metadata::record::ConfigScope;
-use crate::metadata::replication_factor::{DEFAULT_REPLICAS, growth};
+use crate::metadata::replication_factor::growth;
 use crate::metadata::{BrokerId, METADATA_TOPIC, MetadataImage, MetadataRecord, TopicId};
 
 /// The longest topic name in bytes: with a partition's number it must still be a file name.
@@ -79,7 +80,7 @@ fn topic_records(
     records.extend(config_records(image, topic, context)?);
     let replica_sets = if topic.assignments.is_empty() {
         let count = partition_count(topic, context)?;
-        let chosen = chosen_factor(topic, context)?;
+        let chosen = chosen_factor(image, topic, context)?;
         let replicas =
             chosen.unwrap_or_else(|| image.default_replication_factor(context.membership(image)));
         check_factor(replicas, placement.broker_count())?;
@@ -181,11 +182,12 @@ fn partition_count(topic: &NewTopic, context: &ControllerContext) -> Result<usiz
 
 /// The replication factor that the topic's creator or the operator has named.
 fn chosen_factor(
+    image: &MetadataImage,
     topic: &NewTopic,
     context: &ControllerContext,
 ) -> Result<Option<usize>, AdminError> {
     match topic.replication_factor {
-        None => Ok(context.replication_factor.map(usize::from)),
+        None => Ok(image.chosen_replication_factor(context.replication_factor).map(usize::from)),
         Some(factor @ 1..) => Ok(Some(factor.unsigned_abs().into())),
         Some(_) => {
             let message =

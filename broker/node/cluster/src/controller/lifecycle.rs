@@ -1,14 +1,15 @@
 //! Cluster formation, controller takeover, broker registration and producer id allocation.
 
 use super::ControllerContext;
+use super::draft::Draft;
 use crate::controller::request::{BeginControl, ProducerIdBlock, RegisterBroker};
-use crate::metadata::GROWTH_LEVEL;
 use crate::metadata::membership::Member;
 use crate::metadata::{
     BrokerId, MetadataImage, MetadataRecord,
     error::{AdminError, AdminErrorKind as Kind},
     image::BrokerImage,
 };
+use crate::metadata::{DEFAULTS_LEVEL, GROWTH_LEVEL, policy};
 use crate::planted::{PlantedBug, is_planted};
 
 /// Far more producer ids than the lost end of a metadata log has handed out.
@@ -105,7 +106,27 @@ pub fn register_broker(image: &MetadataImage, request: &RegisterBroker) -> Answe
         membership.put(Member { address, ..member.clone() });
         records.push(membership.into());
     }
-    (records, Ok(()))
+    match with_policy(image, records, request) {
+        Ok(records) => (records, Ok(())),
+        Err(error) => (Vec::new(), Err(error)),
+    }
+}
+
+/// Adds the broker's declarations to its registration, so that it never serves without them.
+fn with_policy(
+    image: &MetadataImage,
+    registration: Vec<MetadataRecord>,
+    request: &RegisterBroker,
+) -> Result<Vec<MetadataRecord>, AdminError> {
+    let declarations = policy::declare(image, request.broker, &request.policy);
+    if declarations.is_empty() || !image.has_level(DEFAULTS_LEVEL) {
+        return Ok(registration);
+    }
+    let mut draft = Draft::new(image);
+    draft.add(registration)?;
+    draft.add(declarations)?;
+    draft.add(policy::settle(draft.image()))?;
+    Ok(draft.finish(false))
 }
 
 /// Hands out the next block of producer ids.

@@ -4,6 +4,7 @@
 //! before the plan's records in the log. A record that they have outdated is dropped, and the
 //! controller plans again.
 
+use crate::metadata::policy::is_policy;
 use crate::metadata::record::ConfigScope;
 use crate::metadata::{MetadataImage, MetadataRecord, TopicId};
 
@@ -31,6 +32,8 @@ pub fn drop_outdated(
         // This ends a rebalance. A request for another one sets the same flag again, which shows
         // only in the length of the log.
         MetadataRecord::ConfigRemoved { .. } => planned.end() == current.end(),
+        // A broker may have declared a stronger value meanwhile.
+        MetadataRecord::ConfigSet { name, .. } if is_policy(name) => planned.end() == current.end(),
         // The topic may have been restored.
         MetadataRecord::TopicDeleted { topic } => current.topic_by_id(*topic).is_none(),
         _ => true,

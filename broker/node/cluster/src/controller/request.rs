@@ -8,6 +8,7 @@ use synod_log::identity::IncarnationHistory;
 use synod_wire::messages::operate_cluster::ClusterOperation;
 
 use super::plan::Survey;
+use crate::metadata::image::ConfigMap;
 use crate::metadata::{
     BrokerId, IncarnationId, TopicId, TopicImage, error::AdminError, image::PartitionImage,
     record::Endpoint,
@@ -170,6 +171,9 @@ pub struct RegisterBroker {
     /// Where other brokers are to reach it.
     #[serde(default)]
     pub address: Option<String>,
+    /// Its [declarations](crate::metadata::policy::declarations) for the cluster's policy.
+    #[serde(default, skip_serializing_if = "ConfigMap::is_empty")]
+    pub policy: ConfigMap,
 }
 
 /// Why a broker does not lead a partition that it was assigned.

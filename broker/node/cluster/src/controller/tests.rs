@@ -95,6 +95,7 @@ pub(super) fn registration(broker: u32, incarnation: u8) -> RegisterBroker {
         incarnation_history: IncarnationHistory::NEW,
         level: LEVEL,
         address: None,
+        policy: BTreeMap::new(),
     }
 }
 

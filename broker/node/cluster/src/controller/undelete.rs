@@ -37,7 +37,7 @@ pub(super) fn deletion(
     context: &ControllerContext,
 ) -> MetadataRecord {
     let is_kept = image.has_level(UNDELETE_LEVEL)
-        && !context.deleted_topic_retention.is_zero()
+        && !image.deleted_topic_retention(context.deleted_topic_retention).is_zero()
         && !is_internal(&topic.name)
         && can_resume_mirror(image, topic)
         && (topic.has_tiered_records() || !is_on_low_disk(topic, context));
@@ -159,7 +159,9 @@ impl Purger {
         if tick < self.check_tick {
             return Vec::new();
         }
-        let retention_ms = i64::try_from(context.deleted_topic_retention.as_millis());
+        let retention_ms = i64::try_from(
+            image.deleted_topic_retention(context.deleted_topic_retention).as_millis(),
+        );
         let expired_ms = context.now.expiry_ms().saturating_sub(retention_ms.unwrap_or(i64::MAX));
         let mut excess = image.stored_partition_count().saturating_sub(context.partition_limit);
         let max_freed_count = (2 * std::mem::take(&mut self.freed_count)).max(1);

@@ -10,6 +10,7 @@ use super::dynamic_config_table::{THROTTLES, changeable_keys};
 use super::topic_config_table::TOPIC_KEYS;
 use crate::config::{Config, HostPort, ListenerConfig};
 use crate::limits::{DATA_TICKS, FETCH_SESSIONS, IN_SYNC_LAG_TICKS, REPLICA_TICK};
+use crate::metadata::MetadataImage;
 
 /// A setting of the broker's configuration under Kafka's name.
 #[derive(Debug)]
@@ -110,9 +111,19 @@ impl BrokerKey {
         match self {
             Self::Followed(key, synonym) => view.broker_setting(key, synonym),
             Self::Changeable(key) => view.changeable_setting(key),
-            Self::Fixed(key) => key.effective(config),
+            Self::Fixed(key) => key.effective(&with_policy(config, view.image)),
         }
     }
+}
+
+/// The configuration with the values that the cluster's policy puts in place of the broker's own.
+fn with_policy(own: &Config, image: &MetadataImage) -> Config {
+    let mut config = own.clone();
+    config.delete_topic_enable = image.may_delete_topics(own.delete_topic_enable);
+    config.groups.offsets_retention = image.offsets_retention(own.groups.offsets_retention);
+    config.default_replication_factor =
+        image.chosen_replication_factor(None).unwrap_or(own.default_replication_factor);
+    config
 }
 
 impl FixedKey {

@@ -2,6 +2,7 @@
 //!
 //! The order of precedence is: the topic's own value, the dynamic value for this broker, the
 //! dynamic value for all brokers, the broker's static configuration, and the built-in default.
+//! The cluster's [policy](crate::metadata::policy) takes the place of the static configuration.
 
 use std::collections::BTreeMap;
 
@@ -203,6 +204,20 @@ impl ConfigView<'_> {
         self.statics.0.get(name).map(|value| (ConfigSource::Static, value.clone()))
     }
 
+    /// The default that the brokers' configurations give the topic setting `key`, under the nearest
+    /// of its broker-level names.
+    fn configured_default(
+        &self,
+        key: &str,
+        name: &'static str,
+        nearest: Option<&str>,
+    ) -> Option<(ConfigSource, String)> {
+        let own = self.statics.0.get(name).map(String::as_str);
+        let value =
+            if nearest == Some(name) { self.image.chosen_topic_default(key, own) } else { own };
+        value.map(|value| (ConfigSource::Static, value.to_owned()))
+    }
+
     fn dynamic(&self, name: &'static str) -> impl Iterator<Item = (ConfigSource, String)> {
         let scopes = [
             (ConfigSource::Broker, self.image.configs(ConfigScope::Broker(self.broker))),
@@ -220,10 +235,12 @@ impl ConfigView<'_> {
     ) -> impl Iterator<Item = (ConfigSynonym, i64)> {
         let last = key.follows.last().copied();
         let default = key.default;
+        let key_name = key.name;
+        let nearest = key.follows.first().map(|synonym| synonym.name);
         synonyms.iter().flat_map(move |synonym| {
             let name = synonym.name;
             let dynamic = self.dynamic(name);
-            let fixed = self.fixed(name);
+            let fixed = self.configured_default(key_name, name, nearest);
             // Of several names for one thing only the last has a built-in value, which is told
             // when that name itself is asked about, and left out of a topic's list, as in Kafka.
             let is_told = synonyms.len() == 1 && last == Some(*synonym);

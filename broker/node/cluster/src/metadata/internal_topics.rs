@@ -17,9 +17,8 @@ use std::collections::BTreeMap;
 use synod_log::key::PartitionKey;
 
 use super::MetadataImage;
-use super::replication_factor::DEFAULT_REPLICAS;
 use crate::config::Config;
-use crate::limits::INTERNAL_SEGMENT_SIZE;
+use crate::limits::{DEFAULT_REPLICAS, INTERNAL_SEGMENT_SIZE};
 
 /// The logs of the group coordinators.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";

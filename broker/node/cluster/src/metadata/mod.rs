@@ -13,6 +13,7 @@ mod kv_endpoint;
 pub mod membership;
 pub mod mirror;
 mod names;
+pub mod policy;
 pub mod queue;
 pub mod queue_configs;
 pub mod record;

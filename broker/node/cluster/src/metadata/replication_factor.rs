@@ -2,9 +2,7 @@
 
 use super::record::ConfigScope;
 use super::{BrokerId, Membership, MetadataImage, MetadataRecord, TopicId, TopicImage};
-
-/// The replicas of such a topic in a cluster that has the brokers for them.
-pub const DEFAULT_REPLICAS: usize = 3;
+use crate::limits::DEFAULT_REPLICAS;
 
 /// The controller's note among the settings of a topic that was given fewer replicas than it should
 /// have, for lack of brokers: how many it should have. Clients can neither see nor set it.

@@ -81,8 +81,8 @@ impl Coordinator {
             }
             tracing::warn!(
                 group = %shown(&id),
-                "memory.offsets is short; deleting the offsets of the oldest abandoned group although \
-                 it has unread records: delete unused groups, or raise memory.offsets"
+                "memory.offsets is short; deleting the offsets of the oldest abandoned group \
+                 although it has unread records: delete unused groups, or raise memory.offsets"
             );
             evicted.push((id, expiry, false));
         }
@@ -144,11 +144,12 @@ impl Coordinator {
                 _ => Age::None,
             },
         };
+        let retention = self.modern.image.offsets_retention(self.context.config.offsets_retention);
         Expiry {
             image: self.modern.image.clone(),
             age,
             now_ms: self.retention.now_ms(self.context.now),
-            retention_ms: ms(self.context.config.offsets_retention).try_into().unwrap_or(i64::MAX),
+            retention_ms: ms(retention).try_into().unwrap_or(i64::MAX),
         }
     }
 }

@@ -16,7 +16,9 @@ use synod_cluster::failure_detection::connectivity::Connectivity;
 use synod_cluster::limits::REPLICA_TICK;
 use synod_cluster::metadata::cordon::{REBALANCING, flag};
 use synod_cluster::metadata::record::{ConfigScope, REPLICAS_LEVEL};
-use synod_cluster::metadata::{BrokerId, GROWTH_LEVEL, MetadataImage, MetadataRecord, TopicId};
+use synod_cluster::metadata::{
+    BrokerId, GROWTH_LEVEL, MetadataImage, MetadataRecord, TopicId, policy,
+};
 
 /// Time between two looks, in ticks of 50 ms.
 const LOOK_TICKS: u64 = 4;
@@ -148,6 +150,8 @@ impl Rebalancer {
         if !records.is_empty() {
             return records;
         }
+        // Registrations settle the policy themselves; drains, removals and restores do not.
+        records.extend(policy::settle(image));
         if !image.has_level(context.level) {
             records.extend(self.upgrade(tick, image, context));
         }

@@ -1,12 +1,14 @@
 //! Registers this broker's incarnation with the controller, and retries until that succeeds.
 
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError};
 
 use synod_cluster::controller::{Answer, Ask, ControllerRequest, RegisterBroker};
 use synod_cluster::metadata::image::BrokerImage;
-use synod_cluster::metadata::{AdminError, AdminErrorKind, MetadataImage};
+use synod_cluster::metadata::policy::{self, POLICY_KEYS};
+use synod_cluster::metadata::{AdminError, AdminErrorKind, DEFAULTS_LEVEL, MetadataImage};
 use synod_cluster::state_log::NotDone;
 use synod_log::data_dir::Starts;
 
@@ -26,11 +28,21 @@ pub(super) struct Registering {
     due_tick: u64,
     asked: Option<Receiver<Result<Answer, NotDone>>>,
     refusal: Option<AdminError>,
+    /// The settings that were reported as overruled by the cluster's policy.
+    overruled: BTreeSet<&'static str>,
 }
 
 impl Registering {
     pub(super) fn new(registration: RegisterBroker, starts: Arc<Starts>) -> Registering {
-        Registering { registration, starts, tick: 0, due_tick: 0, asked: None, refusal: None }
+        Registering {
+            registration,
+            starts,
+            tick: 0,
+            due_tick: 0,
+            asked: None,
+            refusal: None,
+            overruled: BTreeSet::new(),
+        }
     }
 
     pub(super) fn incarnation(&self) -> Incarnation {
@@ -76,7 +88,11 @@ impl Registering {
         if let Some(known) = known {
             is_noted(self.starts.confirm(known))?;
         }
-        let is_registered = known == Some(own.into()) && !self.is_underrated(image);
+        let is_registered =
+            known == Some(own.into()) && !self.is_underrated(image) && self.has_declared(image);
+        if is_registered {
+            self.report_overruled(image);
+        }
         if is_registered || self.asked.is_some() || self.refusal.is_some() {
             return Ok(None);
         }
@@ -97,6 +113,32 @@ impl Registering {
         let known = |id| image.broker(id).map_or(0, |known| known.level);
         let controller = image.controller_id();
         known(broker) < level && controller.is_some_and(|it| it == broker || known(it) >= level)
+    }
+
+    /// False after the cluster version is raised to one that has a policy.
+    fn has_declared(&self, image: &MetadataImage) -> bool {
+        let RegisterBroker { broker, policy: values, .. } = &self.registration;
+        !image.has_level(DEFAULTS_LEVEL) || policy::declare(image, *broker, values).is_empty()
+    }
+
+    /// Logs each setting of this broker when it begins to differ from the cluster's policy.
+    fn report_overruled(&mut self, image: &MetadataImage) {
+        for key in &POLICY_KEYS {
+            let Some(own) = self.registration.policy.get(key.setting) else { continue };
+            let Some(in_force) = key.in_force(image).filter(|value| value != own) else {
+                self.overruled.remove(key.setting);
+                continue;
+            };
+            if self.overruled.insert(key.setting) {
+                tracing::warn!(
+                    setting = key.setting,
+                    own,
+                    in_force,
+                    "the cluster uses a value that keeps more data than this broker's; to apply \
+                     this broker's, set it on every broker"
+                );
+            }
+        }
     }
 
     fn take_answer(&mut self) {

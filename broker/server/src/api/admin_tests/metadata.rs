@@ -302,6 +302,7 @@ async fn transaction_version_2_is_not_advertised_while_a_broker_is_older() {
         for (level, shown) in [(TRANSACTION_LEVEL - 1, None), (TRANSACTION_LEVEL, Some(2))] {
             let start = RegisterBroker {
                 address: None,
+                policy: Default::default(),
                 broker: BrokerId(2),
                 incarnation: IncarnationId([level as u8; 16]),
                 endpoints: Vec::new(),

@@ -82,7 +82,7 @@ async fn operate(
     operation: MirrorOperation,
 ) -> Result<Bytes, Refusal> {
     if matches!(operation, MirrorOperation::Delete(true) | MirrorOperation::Rewind(_))
-        && !context.config().delete_topic_enable
+        && !context.may_delete_topics()
     {
         return Err((ErrorCode::TOPIC_DELETION_DISABLED, Some(delete_topics::DISABLED.into())));
     }

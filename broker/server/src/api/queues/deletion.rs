@@ -62,7 +62,7 @@ pub(crate) async fn delete(
     {
         check_mutation(context, ApiKey::DELETE_TOPICS, letters)?;
     }
-    if !topics.is_empty() && !context.config().delete_topic_enable {
+    if !topics.is_empty() && !context.may_delete_topics() {
         return Err(JobError::Rejected(ErrorCode::TOPIC_DELETION_DISABLED, DISABLED.into()));
     }
     let ids = Vec::from_iter(topics.iter().map(|it| it.id));

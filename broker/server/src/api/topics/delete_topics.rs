@@ -36,7 +36,7 @@ pub(crate) async fn handle(
     request: DeleteTopicsRequest,
 ) -> DeleteTopicsResponse {
     let named = named(&request, header.api_version);
-    if !context.config().delete_topic_enable {
+    if !context.may_delete_topics() {
         return disabled(named, header.api_version);
     }
     let (refs, mut responses) = once_each(&named);

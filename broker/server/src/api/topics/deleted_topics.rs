@@ -51,7 +51,9 @@ fn list(context: &Context, name: Option<&str>) -> Bytes {
 }
 
 fn describe(context: &Context, image: &MetadataImage, topic: &TopicImage) -> DeletedTopic {
-    let retention_ms = context.config().deleted_topic_retention.as_millis() as u64;
+    let retention =
+        context.image().deleted_topic_retention(context.config().deleted_topic_retention);
+    let retention_ms = retention.as_millis() as u64;
     let size =
         (0..).zip(&topic.partitions).map(|(index, it)| match it.leader == context.broker().id() {
             true => Some(context.partitions().partition(topic.id, index)?.reader().size()),
@@ -100,7 +102,7 @@ async fn send(context: &Context, request: Ask, line: Deletion<'_>) -> Result<(),
 }
 
 fn check_deletion_enabled(context: &Context) -> Result<(), Refusal> {
-    match context.config().delete_topic_enable {
+    match context.may_delete_topics() {
         true => Ok(()),
         false => Err((ErrorCode::TOPIC_DELETION_DISABLED, Some(DISABLED.into()))),
     }

@@ -136,7 +136,10 @@ pub(in crate::controller) fn expirations<'a>(
     image: &'a MetadataImage,
     context: &ControllerContext,
 ) -> impl Iterator<Item = MetadataRecord> + use<'a> {
-    let retention_ms = context.deleted_topic_retention.max(MIN_RETENTION).as_millis();
+    let retention_ms = image
+        .deleted_topic_retention(context.deleted_topic_retention)
+        .max(MIN_RETENTION)
+        .as_millis();
     let expired_ms =
         context.now.expiry_ms().saturating_sub(retention_ms.try_into().unwrap_or(i64::MAX));
     let mut excess = image.deleted_queues_size().saturating_sub(TOTAL_SIZE);

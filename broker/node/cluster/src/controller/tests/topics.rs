@@ -3,6 +3,8 @@
 use super::*;
 use crate::controller::request::{CreatePartitions, MorePartitions, TopicRef};
 use crate::metadata::AdminErrorKind as Kind;
+use crate::metadata::cordon::{DRAINED, flag};
+use crate::metadata::record::ConfigScope;
 
 #[test]
 fn defaults_come_from_the_brokers_configuration() {
@@ -17,6 +19,33 @@ fn defaults_come_from_the_brokers_configuration() {
     }
     assert_eq!(cluster.image.topic("t").unwrap().as_ref(), &created);
     assert_eq!(cluster.image.partition_count(), 4);
+}
+
+#[test]
+fn topic_without_a_factor_gets_a_replica_on_up_to_three_brokers_and_wants_the_rest() {
+    for (brokers, factor, wanted) in [(1, 1, Some(3)), (2, 2, Some(3)), (3, 3, None), (4, 3, None)]
+    {
+        let mut cluster = Cluster::of(brokers);
+        cluster.context.replication_factor = None;
+        let followed = cluster.topic("followed");
+        let chosen = NewTopic { replication_factor: Some(1), ..cluster.topic("chosen") };
+        let created = cluster.create(vec![followed, chosen]);
+        let shapes = created.into_iter().map(|topic| {
+            let topic = topic.unwrap();
+            (topic.partitions[0].replicas.len(), topic.wanted_replicas())
+        });
+        assert_eq!(Vec::from_iter(shapes), [(factor, wanted), (1, None)]);
+    }
+}
+
+#[test]
+fn drained_brokers_do_not_count_for_the_default_factor() {
+    let mut cluster = Cluster::of(4);
+    cluster.context.replication_factor = None;
+    let drain = |id| flag(ConfigScope::Broker(BrokerId(id)), DRAINED, true);
+    cluster.take([1, 2, 3].map(drain).into());
+    let cluster = cluster.with_topic("t", 1);
+    assert_eq!(*cluster.image.topic("t").unwrap().partitions[0].replicas, [BrokerId(4)]);
 }
 
 #[test]

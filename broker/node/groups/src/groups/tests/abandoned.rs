@@ -83,7 +83,7 @@ fn old_offsets_stay_while_brokers_of_an_earlier_release_may_respond() {
 }
 
 #[test]
-fn memory_shortage_deletes_the_oldest_abandoned_groups_and_no_others() {
+fn low_memory_deletes_the_oldest_abandoned_groups_and_no_others() {
     let (mut lab, budgets) = lab(DEFAULTS_LEVEL);
     let groups = ["returned", "oldest", "newer"];
     for group in groups {

@@ -306,6 +306,7 @@ fn broker_registers_again_if_its_recorded_version_is_outdated() {
     // As an older controller would have registered it.
     let older = synod_cluster::controller::RegisterBroker {
         address: None,
+        policy: Default::default(),
         broker: known.id,
         incarnation: known.incarnation,
         endpoints: known.endpoints.to_vec(),
@@ -333,6 +334,7 @@ fn data_directory_of_an_older_incarnation_is_rejected_permanently() {
     let known = world.image(1).broker(BrokerId(victim)).unwrap().clone();
     let newer = synod_cluster::controller::RegisterBroker {
         address: None,
+        policy: Default::default(),
         broker: BrokerId(victim),
         incarnation: IncarnationId([0xee; 16]),
         endpoints: Vec::new(),

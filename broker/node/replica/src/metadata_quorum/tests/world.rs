@@ -213,6 +213,7 @@ impl World {
                 incarnation_history: starts.incarnation_history(),
                 level: LEVEL,
                 address: None,
+                policy: Default::default(),
             },
             starts,
             new_cluster_id: "a cluster".into(),
