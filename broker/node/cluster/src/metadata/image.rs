@@ -463,7 +463,7 @@ impl MetadataImage {
     /// Applies the beginning of a snapshot. One that the log does not begin with must be like it.
     fn begin_with(&mut self, cluster: &ClusterSnapshot) -> Applied {
         if self.cluster_id.is_some() {
-            return ensure(self.cluster().as_ref() == Some(cluster), UNLIKE);
+            return ensure(self.cluster().is_some_and(|own| own.is_like(cluster)), UNLIKE);
         }
         let brokers = cluster.brokers.iter().map(|broker| (broker.id, broker.clone()));
         *self = Self {

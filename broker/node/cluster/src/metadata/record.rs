@@ -388,6 +388,19 @@ pub struct ClusterSnapshot {
     pub catalog: Arc<Catalog>,
 }
 
+impl ClusterSnapshot {
+    /// Whether both describe one state. A controller of cluster version 9 leaves out which brokers
+    /// are stopping, although a newer one may have recorded that before.
+    pub(super) fn is_like(&self, other: &ClusterSnapshot) -> bool {
+        let comparable = |snapshot: &ClusterSnapshot| {
+            let mut snapshot = snapshot.clone();
+            snapshot.brokers.iter_mut().for_each(|broker| broker.is_stopping = false);
+            snapshot
+        };
+        comparable(self) == comparable(other)
+    }
+}
+
 fn is_zero(number: &u64) -> bool {
     *number == 0
 }

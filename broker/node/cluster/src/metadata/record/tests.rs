@@ -219,3 +219,13 @@ fn invalid_record_is_reported_as_malformed() {
         assert!(matches!(error, MetadataDecodeError::Malformed(_)), "{value:?}: {error}");
     }
 }
+
+#[test]
+fn snapshot_that_omits_a_stopping_broker_is_like_one_that_has_it() {
+    let older = cluster_snapshot(&[], ("name".into(), "value".into()));
+    let mut newer = older.clone();
+    newer.brokers[0].is_stopping = true;
+    assert!(newer.is_like(&older));
+    newer.brokers[0].lost = false;
+    assert!(!newer.is_like(&older));
+}
