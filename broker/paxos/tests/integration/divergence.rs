@@ -35,7 +35,7 @@ fn witnesses(end: u64) -> [Replica; 2] {
 fn promise_to_b(replica: &mut Replica) {
     let (accepted_ballot, decided_end) = (Ballot::ZERO, 0);
     let prepare = Prepare { ballot: ballot(5, 2), accepted_ballot, accepted_end: 0, decided_end };
-    replica.handle_message(B, Message::Prepare(prepare)).unwrap();
+    replica.handle_message(B, Message::Prepare(prepare)).expect("a valid message");
     settle(replica);
 }
 
@@ -54,7 +54,9 @@ fn adopt(from: u64, prev_round: u32, end: u64) -> Message {
 }
 
 fn campaign(replica: &mut Replica) {
-    replica.handle_leader_assigned(ballot(5, 1), ReplicaSet::new(&[ME, B, C])).unwrap();
+    replica
+        .handle_leader_assigned(ballot(5, 1), ReplicaSet::new(&[ME, B, C]))
+        .expect("a valid assignment");
     settle(replica);
 }
 

@@ -148,7 +148,7 @@ impl InSync {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::topic_config;
+    use crate::partition::lone::topic_config;
 
     const NODE: NodeId = NodeId(2);
 
