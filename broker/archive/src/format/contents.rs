@@ -69,6 +69,7 @@ pub struct SavedPartition {
     /// The log at the cut.
     pub position: Position,
     /// Its records; `None` if it had none.
+    #[serde(with = "super::root")]
     pub root: Option<Extent>,
     /// A restore leaves the records before this offset in the store.
     pub tiered_end: u64,

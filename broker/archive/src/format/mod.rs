@@ -5,6 +5,7 @@ mod claims;
 mod contents;
 mod data;
 pub(crate) mod names;
+mod root;
 
 use bytes::Bytes;
 pub(crate) use claims::{Adoptions, Claims, Root};
