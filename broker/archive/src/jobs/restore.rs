@@ -6,7 +6,9 @@ use synod_node::controller::archive::{JobStep, RestoredTopic};
 use synod_node::metadata::archive::Backup;
 use synod_node::metadata::image::ConfigMap;
 use synod_node::metadata::mirror::MirrorChange;
-use synod_node::metadata::{CLAIMS_LEVEL, InternalTopic, MetadataRecord, TopicId, is_internal};
+use synod_node::metadata::{
+    CLAIMS_LEVEL, InternalTopic, MetadataRecord, TopicId, is_internal, policy,
+};
 use synod_node::transactions::TRANSACTIONS_TOPIC;
 use synod_wire::backup::BackupInfo;
 
@@ -81,6 +83,8 @@ impl Run<'_> {
              --dry-run`, and resume it before the disks are full"
                 .into(),
         );
+        // The brokers' own values may yet replace the policy of the backup.
+        archive.expect(|| policy::settle(&archive.image()).is_empty()).await?;
         let defaults = archive.configs(&archive.image()).topic_defaults();
         default_warnings(&old_defaults, &defaults)
             .into_iter()
