@@ -2,6 +2,8 @@
 
 use std::fmt::Write;
 
+use synod_node::metadata::policy::POLICY_KEYS;
+
 use super::aliases::{ALIASES, KAFKA_KEYS};
 use super::secrets::redacted;
 use super::settings::{self, GROUP_DEFAULTS, Setting, TOPIC_DEFAULTS};
@@ -75,7 +77,10 @@ pub fn show_default() -> String {
         for alias in setting.aliases {
             let _ = writeln!(text, "# Also accepted under its earlier name, {alias}.");
         }
-        let is_comment = setting.is_default_derived || UNPINNED.contains(&setting.key);
+        // A broker that sets one of these no longer inherits the cluster's value.
+        let is_cluster_wide = POLICY_KEYS.iter().any(|key| key.setting == setting.key);
+        let is_comment =
+            setting.is_default_derived || is_cluster_wide || UNPINNED.contains(&setting.key);
         let _ = match setting.default {
             Some(value) if is_comment => writeln!(text, "# {name} = {value}"),
             Some(value) => writeln!(text, "{name} = {value}"),
