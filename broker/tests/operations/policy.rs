@@ -25,7 +25,7 @@ fn replica_count(broker: &Broker, topic: &str) -> usize {
 /// The value of a setting on one broker.
 fn setting(broker: &Broker, id: u32, name: &str) -> Value {
     let all = json(&synod(broker, &format!("cluster config get {name} --broker {id} --json")));
-    all[0]["value"].clone()
+    all["settings"][0]["value"].clone()
 }
 
 #[test]
@@ -72,6 +72,18 @@ fn topics_and_queues_without_a_factor_gain_replicas_as_brokers_join() {
     assert_eq!(synod(&third, "consume automatic --exit"), "kept\n");
     synod(&first, "topic delete chosen lowered --yes");
     assert!(!synod(&first, "cluster health --wait=60s").contains("warning"));
+}
+
+#[test]
+fn cluster_that_has_grown_to_two_brokers_can_return_to_one() {
+    let first = Broker::start();
+    feed(&first, &["produce", "orders"], b"kept\n");
+    synod(&first, "consume orders --group readers --count 1");
+    let _second = join(&first, &[]);
+    assert_eq!(replica_count(&first, "__consumer_offsets"), 2);
+    synod(&first, "cluster drain 2 --wait=60s");
+    assert_eq!(["orders", "__consumer_offsets"].map(|topic| replica_count(&first, topic)), [1, 1]);
+    assert_eq!(synod(&first, "consume orders --exit"), "kept\n");
 }
 
 #[test]

@@ -78,13 +78,14 @@ pub fn plan(image: &MetadataImage, survey: &Survey) -> Vec<Move> {
     leavers.extend(ids().chain(members).filter(|id| image.is_drained(*id)));
     let hosts_any =
         || image.partitions().any(|(_, it)| it.target().iter().any(|id| leavers.contains(id)));
-    let under_replicated = under_replicated(image, survey);
-    if takers.is_empty() && under_replicated.is_empty() && (leavers.is_empty() || !hosts_any()) {
+    let growing = growing(image, survey);
+    if takers.is_empty() && growing.is_empty() && (leavers.is_empty() || !hosts_any()) {
         return Vec::new();
     }
     let mut layout = Layout::of(image, survey);
+    layout.drop_drained(&growing);
     layout.evacuate(&leavers);
-    layout.add_replicas(&under_replicated);
+    layout.add_replicas(&growing);
     if is_general {
         layout.spread_over_racks();
     }
@@ -92,17 +93,18 @@ pub fn plan(image: &MetadataImage, survey: &Survey) -> Vec<Move> {
     layout.into_moves()
 }
 
-/// The partitions that have fewer replicas than they should and could have, with that number.
-fn under_replicated(image: &MetadataImage, survey: &Survey) -> BTreeMap<PartitionKey, usize> {
+/// The partitions that have fewer replicas than they should, with the number that the cluster has
+/// brokers for.
+fn growing(image: &MetadataImage, survey: &Survey) -> BTreeMap<PartitionKey, usize> {
     let most = image.hosting_broker_count();
     let factors = survey.replication_factors.iter();
     let internal = factors.filter_map(|(name, it)| Some((image.topic(name)?, usize::from(*it))));
     let visible = image.topics_by_id().filter(|topic| !topic.is_deleted());
     let others = visible.filter_map(|topic| Some((topic, topic.wanted_replicas()?)));
-    let topics = internal.chain(others).map(|(topic, wanted)| (topic, wanted.min(most)));
-    let partitions = topics.flat_map(|(topic, factor)| {
-        let short = (0..).zip(&topic.partitions).filter(move |(_, it)| it.target().len() < factor);
-        short.map(move |(index, _)| (topic.id.partition(index), factor))
+    let partitions = internal.chain(others).flat_map(|(topic, wanted)| {
+        let counts = (0..).zip(topic.partitions.iter().map(|it| it.target().len()));
+        let changing = counts.filter(move |(_, count)| *count < wanted && *count != most);
+        changing.map(move |(index, _)| (topic.id.partition(index), wanted.min(most)))
     });
     partitions.collect()
 }

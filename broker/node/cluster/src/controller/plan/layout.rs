@@ -206,11 +206,25 @@ impl<'a> Layout<'a> {
         ranked.min().map(|(.., id)| id)
     }
 
+    /// Lets partitions that follow the number of brokers do without their drained ones, so that a
+    /// cluster that has grown to two brokers can return to one.
+    pub(super) fn drop_drained(&mut self, factors: &BTreeMap<PartitionKey, usize>) {
+        for slot in &mut self.slots {
+            let Some(factor) = factors.get(&slot.key) else { continue };
+            let mut kept = slot.replicas.clone();
+            kept.retain(|id| !self.image.is_drained(*id));
+            if kept.len() >= *factor && !kept.is_empty() {
+                slot.replicas = kept;
+            }
+        }
+    }
+
     /// Gives away all replicas of these brokers: to their next directories, if they get any.
     pub(super) fn evacuate(&mut self, leavers: &BTreeSet<BrokerId>) {
         let (mean, membership) = (self.mean(), self.image.membership());
         for index in 0..self.slots.len() {
-            for from in self.slots[index].known.target().iter().filter(|it| leavers.contains(it)) {
+            for from in self.slots[index].replicas.clone().iter().filter(|it| leavers.contains(it))
+            {
                 let slot = &self.slots[index];
                 let heir = membership.and_then(|it| it.numbered(from.as_wire())).map(|it| it.id);
                 let heir = heir.filter(|it| !leavers.contains(it) && !slot.replicas.contains(it));

@@ -238,11 +238,13 @@ fn added_replicas_go_to_other_racks_and_spread_evenly() {
 }
 
 #[test]
-fn replicas_are_added_from_three_brokers_on_and_not_to_drained_ones() {
+fn replicas_are_added_as_brokers_join_and_not_to_drained_ones() {
     let mut cluster = under_replicated_on(2, 0);
+    let targets = plan(&cluster.image, &cluster.survey).into_iter().map(|it| it.to);
+    assert_eq!(Vec::from_iter(targets), vec![[BrokerId(1), BrokerId(2)]; 12]);
+    cluster.take(flag(ConfigScope::Broker(BrokerId(2)), DRAINED, true));
     assert_eq!(plan(&cluster.image, &cluster.survey), []);
     cluster.add(3);
-    cluster.take(flag(ConfigScope::Broker(BrokerId(2)), DRAINED, true));
     let targets = plan(&cluster.image, &cluster.survey).into_iter().map(|it| it.to);
     assert_eq!(Vec::from_iter(targets), vec![[BrokerId(1), BrokerId(3)]; 12]);
 }
