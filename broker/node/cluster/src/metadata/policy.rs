@@ -17,7 +17,6 @@ use super::image::ConfigMap;
 use super::record::ConfigScope;
 use super::{BrokerId, MetadataImage, MetadataRecord};
 use crate::config::Config;
-use crate::kafka_config::config_key::list_items;
 
 const PREFIX: &str = "synod.policy.";
 
@@ -175,8 +174,7 @@ impl PolicyKey {
                 cmp::max_by_key(left, right, |text| text.parse().unwrap_or(u64::MAX)).to_owned()
             }
             Strength::Common => {
-                let common =
-                    list_items(left).filter(|item| list_items(right).any(|it| it == *item));
+                let common = left.split(',').filter(|item| right.split(',').any(|it| it == *item));
                 common.collect::<Vec<_>>().join(",")
             }
             Strength::Disabled => if left == "false" { left } else { right }.to_owned(),
