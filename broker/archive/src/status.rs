@@ -116,6 +116,6 @@ mod tests {
     fn only_changed_or_unknown_topic_defaults_give_a_warning() {
         assert!(default_warnings(&defaults("1"), &defaults("1")).is_empty());
         assert!(default_warnings(&defaults("1"), &defaults("2"))[0].contains("was 1 in the old"));
-        assert!(default_warnings(&ConfigMap::default(), &defaults("2"))[0].contains("lacks"));
+        assert!(default_warnings(&ConfigMap::default(), &defaults("2"))[0].contains("not known"));
     }
 }

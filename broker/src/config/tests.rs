@@ -138,7 +138,7 @@ fn defaults_follow_the_cluster_unless_set() {
     let config = loaded(&env([three, ("SYNOD_DEFAULT_REPLICATION_FACTOR", "2")])).config;
     assert_eq!(config.default_replication_factor, 2);
     let config = loaded(&env([("SYNOD_CLUSTER", "1@a:1,2@b:2")])).config;
-    assert_eq!(config.default_replication_factor, 1);
+    assert_eq!(config.default_replication_factor, 2);
     assert!(config.auto_create_topics, "a client's first record needs no other command");
 }
 

@@ -23,6 +23,7 @@ fn one_broker_grown_to_three_keeps_committed_offsets_after_a_kill() {
         "--set=auto_rebalance=false",
     ];
     let mut first = Broker::start_with(&settings);
+    cli::printed(&first, &["topic", "create", "early", "--replicas", "1"]);
     cli::feed(&first, &["produce", "early"], b"one\ntwo\n");
     assert_eq!(
         cli::printed(&first, &["consume", "early", "-g", "g", "-e", "-o", "beginning"])

@@ -378,7 +378,7 @@ fn the_doctor_and_health_find_the_one_broker_of_a_cluster_that_is_not_well() {
     let [(_, status, detail)] = &by_broker(&diagnosis, "pairs")[..] else {
         panic!("{diagnosis:#}")
     };
-    assert!(status == "warning" && detail.ends_with("either broker is down: two"), "{detail}");
+    assert!(status == "warning" && detail.ends_with("min.insync.replicas=1: two"), "{detail}");
 
     let (_open, _silent, closed) = silent_and_closed();
     brokers.kill(2);

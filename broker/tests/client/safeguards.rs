@@ -143,7 +143,9 @@ fn shorter_retention_reports_the_records_that_it_deletes() {
     );
     warns("topic alter t --unset retention.ms --dry-run", "168h deletes up to 3 of 4");
     warns("cluster config set log.retention.bytes=1 --dry-run", "up to 4 of 4");
-    let applied = json(&feed(&broker, &words("topic apply -f - --dry-run -J"), b"[topic.t]"));
+    let plan = |file: &[u8]| json(&feed(&broker, &words("topic apply -f - --dry-run -J"), file));
+    assert_eq!(plan(b"[topic.t]")["topics"][0]["kept"]["retention.ms"], "-1");
+    let applied = plan(b"[topic.t]\nconfig.retention.ms = '7d'");
     assert_eq!(applied["topics"][0]["expiring"]["records"], 3, "{applied}");
 
     // `run` fails on any warning.

@@ -12,7 +12,11 @@ use crate::support::requests::until_ok;
 use crate::support::share::{REJECT, Worker};
 
 /// The arguments of a broker that has a KV store and keeps ACLs, but does not authenticate.
-pub(super) const ARGS: [&str; 10] = [
+pub(super) const ARGS: [&str; 13] = [
+    // The tests place replicas on a second broker themselves.
+    "--set=default_replication_factor=1",
+    "--set=groups.offsets_replication_factor=1",
+    "--set=transactions.state_replication_factor=1",
     "--kv-listen=127.0.0.1:0",
     "--set=kv.protocol=PLAINTEXT",
     "--shards=1",

@@ -133,8 +133,8 @@ fn a_corrupt_or_missing_metadata_log_is_rebuilt_and_keeps_every_topic() {
 #[test]
 fn repair_of_the_metadata_pauses_retention_until_the_operator_resumes_it() {
     let paused = |broker: &Broker| {
-        let preview = printed(broker, &["backup", "resume-retention", "--dry-run", "--json"]);
-        json(&preview)["paused"] == true
+        let preview = run(broker, &["backup", "resume-retention", "--dry-run", "--json"]).stdout;
+        json(&String::from_utf8_lossy(&preview))["paused"].as_bool().expect("a flag")
     };
     let mut broker = stopped_broker();
     corrupt(&directory_of(broker.data_dir(), "other-0"), "second", 0xff);
@@ -149,7 +149,7 @@ fn repair_of_the_metadata_pauses_retention_until_the_operator_resumes_it() {
     assert!(code == Some(0) && text.contains("resume-retention"), "{text}");
     broker.restart();
     assert!(paused(&broker));
-    printed(&broker, &["backup", "resume-retention", "--yes"]);
+    assert!(run(&broker, &["backup", "resume-retention", "--yes"]).status.success());
     assert!(!paused(&broker));
 }
 

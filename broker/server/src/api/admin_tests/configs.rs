@@ -287,7 +287,8 @@ async fn rejected_resources_do_not_shift_the_results_of_others() {
             validate_only: false,
         };
         call(context, handler, 2, request).await;
-        let own = &context.image().topic("a").unwrap().configs.clone();
+        let mut own = context.image().topic("a").unwrap().configs.clone();
+        own.remove(synod_node::metadata::replication_factor::WANTED_REPLICAS);
         assert_eq!(own.iter().collect::<Vec<_>>(), [(&"retention.ms".into(), &"3".into())]);
     })
     .await;

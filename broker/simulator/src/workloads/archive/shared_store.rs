@@ -217,7 +217,12 @@ impl Shared {
 
 fn run(seeds: impl IntoIterator<Item = u64>) {
     let mut seen = BTreeMap::from([("a restore of a restore", false), ("an adoption", false)]);
-    for seed in seeds {
+    let seeds = Vec::from_iter(seeds);
+    // Any change of the broker changes what a seed does, so more follow until all cases are seen.
+    for (count, seed) in seeds.iter().copied().chain(1_000..1_300).enumerate() {
+        if count >= seeds.len() && seen.values().all(|it| *it) {
+            break;
+        }
         println!("seed {seed}");
         let mut shared = Shared::new(seed);
         for _ in 0..150 {

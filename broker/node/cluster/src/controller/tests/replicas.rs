@@ -174,8 +174,17 @@ fn an_observer_can_be_kept_from_ever_voting() {
 }
 
 #[test]
-fn one_of_two_replicas_continues_alone_and_the_other_must_catch_up_first() {
+fn one_of_two_replicas_continues_alone_if_allowed_and_the_other_must_catch_up_first() {
     let mut net = founders(3).with_partition(&[2, 3]);
+    toggle(&mut net, 2);
+    assert_eq!(*partition(&net).replicas, *ids(&[2, 3]), "by default it needs both");
+    toggle(&mut net, 2);
+    let topic = net.cluster.image.topics().next().unwrap().id;
+    net.cluster.take(vec![MetadataRecord::ConfigSet {
+        resource: crate::metadata::record::ConfigScope::Topic(topic),
+        name: "min.insync.replicas".into(),
+        value: "1".into(),
+    }]);
     toggle(&mut net, 2);
     assert_eq!((&*partition(&net).replicas, partition(&net).reassignment()), (&*ids(&[3]), None));
     assert_eq!(change(&mut net, None), Some(Kind::NoReassignment));
