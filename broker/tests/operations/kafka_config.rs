@@ -145,6 +145,6 @@ fn dedicated_controllers_admit_brokers_and_get_no_replicas() {
          stop a
          [ $(on e synod consume orders -o beginning -e | wc -l) = 6 ]
          on e synod topic describe orders --json | tr -d ' \n' > described
-         [ $(grep -oE '"replicas":\[[45]\]' described | wc -l) = 6 ]"#
+         [ $(grep -oE '"replicas":\[(4,5|5,4)\]' described | wc -l) = 6 ]"#
     ));
 }
