@@ -147,6 +147,11 @@ impl Leader {
                 next.repair.unreadable = Some(known.start.min(start)..known.end.max(end));
             }
         }
-        self.commit(next).await
+        self.commit(next).await?;
+        // The backup still refers to the old objects, and the next one will not notice them.
+        if !replacements.is_empty() {
+            Box::pin(self.check_last_backup()).await;
+        }
+        Ok(())
     }
 }

@@ -69,16 +69,20 @@ impl Leader {
             );
             let known = Archived { generation: next.generation, ..known };
             self.commit(without(known, &missing)).await?;
-            if let Err(reason) = self.check_last_backup().await {
-                tracing::warn!(%reason, "cannot check the last backup; run `synod backup verify`");
-            }
+            self.check_last_backup().await;
         }
         self.archive.checked_for.borrow_mut().insert(self.view.key(), job);
         Ok(())
     }
 
     /// Marks it as corrupt if it lacks objects of this partition, which raises the alert.
-    async fn check_last_backup(&self) -> Result {
+    pub(super) async fn check_last_backup(&self) {
+        if let Err(reason) = self.mark_last_backup().await {
+            tracing::warn!(%reason, "cannot check the last backup; run `synod backup verify`");
+        }
+    }
+
+    async fn mark_last_backup(&self) -> Result {
         let archive = &self.archive;
         let image = archive.image();
         let is_unmarked = |id| !image.catalog().state.corrupt_backups.contains(&id);
