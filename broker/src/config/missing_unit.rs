@@ -28,7 +28,8 @@ pub(super) fn problem(
         Source::File { line, .. } => format!("{} = \"{corrected}\"", written_key(key, file, *line)),
         Source::Flag(_) | Source::Default => format!("--set {key}={corrected}"),
     };
-    let (key, value) = (key.to_owned(), value.trim().to_owned());
+    let key = key.to_owned();
+    let value = value.trim().to_owned();
     Some(Problem::MissingUnit { at: at.clone(), key, value, unit, line })
 }
 
@@ -42,7 +43,8 @@ fn likely_meaning(setting: &Setting, number: &str) -> Option<(&'static str, Stri
     let default = default.and_then(|shown| Duration::read(shown.as_str()?).ok());
     let usual = default.filter(|default| !default.is_zero()).unwrap_or(USUAL_DURATION);
     let accepted = UNITS.into_iter().filter_map(|(unit, name)| {
-        let (text, mut config) = (format!("{number}{unit}"), Config::default());
+        let text = format!("{number}{unit}");
+        let mut config = Config::default();
         (setting.set)(&mut config, &text).ok()?;
         let ratio = parse_duration(&text, Duration::ZERO)?.div_duration_f64(usual);
         let distance = if unit == "ms" && ratio > 0.01 { 0.0 } else { ratio.ln().abs() };

@@ -172,9 +172,11 @@ fn a_command_that_cannot_start_costs_no_delivery() {
 #[test]
 fn worker_takes_only_an_existing_queue_and_its_own_topics() {
     let broker = broker();
-    let (jobs, plain) = (queue(&broker, "a\n"), topic(&broker, "plain", "1"));
+    let jobs = queue(&broker, "a\n");
+    let plain = topic(&broker, "plain", "1");
     feed(&broker, &["produce", &plain], b"b\n");
-    let (readers, mistyped) = (unique("readers"), unique("jbos"));
+    let readers = unique("readers");
+    let mistyped = unique("jbos");
     printed(&broker, &["consume", &jobs, "-g", &readers, "-e"]);
     for (first, flags, reason) in [
         (&plain, &["-e"][..], format!("`synod queue create {plain}`")),

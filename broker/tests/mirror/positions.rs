@@ -79,7 +79,8 @@ fn scheduled_records_outlive_retention_and_are_delivered_once_there_and_back() {
 
 #[test]
 fn schedule_and_workers_with_nothing_to_do_hold_up_no_promotion() {
-    let ((_east, old), (_west, new)) = (start(&[]), start(&[]));
+    let (_east, old) = start(&[]);
+    let (_west, new) = start(&[]);
     old.run("topic create due");
     old.run("topic create later -c schedule.target=due");
     old.feed("produce later", "a");

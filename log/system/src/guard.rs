@@ -107,7 +107,8 @@ mod tests {
             (format!("( ({work}); echo survived ); echo survived"), false),
             (format!("( (sleep 60; echo survived) & ); {work}"), true),
         ] {
-            let (guard, child) = (CommandGuard::start().unwrap(), start(&script, has_own_group));
+            let guard = CommandGuard::start().unwrap();
+            let child = start(&script, has_own_group);
             guard.watch([child.id()]);
             drop(guard);
             assert_eq!(remaining_output(child), "", "{script}");

@@ -299,7 +299,8 @@ fn write_golden(disk: &MemoryStorage, path: &Path) {
 /// Release 0.4.0 reads only format 1, and a broker may be rolled back to it.
 #[test]
 fn journal_keeps_format_1_until_it_gets_a_decided_end() {
-    let (disk, path) = (MemoryStorage::new(1), Path::new("/journal"));
+    let disk = MemoryStorage::new(1);
+    let path = Path::new("/journal");
     let open = || JournalStore::open(Arc::new(disk.clone()), path, OWNER).unwrap().0;
     let format = || disk.content(path).unwrap()[8];
     JournalStore::create(&disk, path, OWNER).unwrap();

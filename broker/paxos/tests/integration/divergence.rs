@@ -33,7 +33,8 @@ fn witnesses(end: u64) -> [Replica; 2] {
 }
 
 fn promise_to_b(replica: &mut Replica) {
-    let (accepted_ballot, decided_end) = (Ballot::ZERO, 0);
+    let accepted_ballot = Ballot::ZERO;
+    let decided_end = 0;
     let prepare = Prepare { ballot: ballot(5, 2), accepted_ballot, accepted_end: 0, decided_end };
     replica.handle_message(B, Message::Prepare(prepare)).expect("a valid message");
     settle(replica);

@@ -65,7 +65,8 @@ mod tests {
 
     #[test]
     fn crashed_broker_is_listed_for_a_while_and_a_stopped_one_is_not() {
-        let (mut image, incarnation) = (MetadataImage::default(), IncarnationId([1; 16]));
+        let mut image = MetadataImage::default();
+        let incarnation = IncarnationId([1; 16]);
         decide(&mut image, &Record::ClusterFormed { cluster_id: "c".into(), version: 0 });
         for broker in [1, 2, 3].map(BrokerId) {
             let registered = Record::BrokerRegistered {
@@ -81,7 +82,8 @@ mod tests {
         for (broker, is_stopping) in [(BrokerId(2), false), (BrokerId(3), true)] {
             decide(&mut image, &Record::BrokerLost { broker, incarnation, is_stopping });
         }
-        let (absences, now) = (Absences::default(), Instant::now());
+        let absences = Absences::default();
+        let now = Instant::now();
         let listed = |at| Vec::from_iter(absences.told(&image, at).map(|broker| broker.id.0));
         assert_eq!(listed(now), [1, 2]);
         absences.look(&image, now);

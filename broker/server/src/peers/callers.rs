@@ -60,7 +60,8 @@ mod tests {
     use super::*;
 
     fn introduction(node: u32, cluster: Option<u8>) -> Introduction {
-        let (directory, history) = (DirectoryId([node as u8; 16]), IncarnationHistory::NEW);
+        let directory = DirectoryId([node as u8; 16]);
+        let history = IncarnationHistory::NEW;
         let address = format!("@host{node}:9192");
         let new =
             Introduction::new(node, directory, Incarnation::default(), history, address, None);

@@ -386,7 +386,8 @@ mod tests {
     #[test]
     fn retention_is_the_default_only_if_no_setting_gives_it_a_value() {
         let is_default = |dynamic: &[_], fixed: &[_]| {
-            let (image, statics) = (image(dynamic), statics(fixed).unwrap());
+            let image = image(dynamic);
+            let statics = statics(fixed).unwrap();
             let view = ConfigView { image: &image, statics: &statics, broker: BrokerId(1) };
             TopicConfig::new(image.topic("t").unwrap(), &view).has_default_retention
         };

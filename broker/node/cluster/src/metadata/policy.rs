@@ -168,7 +168,8 @@ impl PolicyKey {
 
     /// The built-in value wins a tie, because only it spares unfinished jobs.
     fn stronger(&self, one: &str, other: &str) -> String {
-        let (left, right) = (self.literal(one), self.literal(other));
+        let left = self.literal(one);
+        let right = self.literal(other);
         let strongest = match self.strength {
             Strength::Larger => {
                 cmp::max_by_key(left, right, |text| text.parse().unwrap_or(u64::MAX)).to_owned()

@@ -61,7 +61,8 @@ async fn keeping_order(
     context: &Context,
     topics: Vec<CreatePartitionsTopic>,
 ) -> (Vec<CreatePartitionsTopic>, Vec<CreatePartitionsTopicResult>) {
-    let (mut passed, mut rejected) = (Vec::new(), Vec::new());
+    let mut passed = Vec::new();
+    let mut rejected = Vec::new();
     for topic in topics {
         match check_growth(context.broker(), &topic.name, topic.count).await {
             Ok(()) => passed.push(topic),

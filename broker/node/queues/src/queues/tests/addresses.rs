@@ -27,7 +27,8 @@ fn world_with_jobs(is_queue: bool, is_ordered: bool, codec: Compression) -> Worl
     let mut builder = BatchBuilder::new();
     for (offset, address) in (0u64..).zip(ADDRESSES) {
         let headers = &Vec::from_iter(address.map(|it| (ADDRESS.into(), Some(it.into()))));
-        let (timestamp, value) = (world.now.wall_ms, offset.to_be_bytes());
+        let timestamp = world.now.wall_ms;
+        let value = offset.to_be_bytes();
         let record = NewRecord { timestamp, key: Some(b"key"), value: Some(&value), headers };
         builder.append(&record).unwrap();
     }

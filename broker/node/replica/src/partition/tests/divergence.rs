@@ -42,7 +42,8 @@ fn decided_end_is_journaled_once_and_only_from_cluster_version_10() {
 
 #[test]
 fn follower_stops_if_its_leader_resends_another_batch_but_not_for_a_duplicate() {
-    let ((mut cluster, duplicate), (_, other)) = (with_record("a"), with_record("b"));
+    let (mut cluster, duplicate) = with_record("a");
+    let (_, other) = with_record("b");
     let bytes = cluster.node(2).bytes(1);
     cluster.deliver(NodeId(1), duplicate);
     assert_eq!(cluster.partition(2).fault(), None);
