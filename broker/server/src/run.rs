@@ -4,6 +4,7 @@ mod addresses;
 mod archive;
 mod calls;
 mod drain;
+mod enforcement;
 mod entry;
 mod error;
 mod hand_over;
@@ -181,6 +182,7 @@ async fn take_part(
         server.wait_ready().await?;
         timekeeping::start(&server.broker.config().data_dir).await;
         archive::restore(&server.broker, &server.health).await?;
+        enforcement::check(&server.broker, server.peer_address)?;
         drain::drain_if_configured(&server.broker).await;
         new_users.create(&server.broker).await.map_err(ServeError::Security)
     };
@@ -275,8 +277,8 @@ fn serve_peers(
     let shards = shards.iter().map(ShardThread::peers).collect();
     let (lags, reported) = Inbound::lags();
     let (calls, called) = Inbound::calls();
-    let (controller, join_needs_mtls) =
-        (broker.controller().clone(), broker.config().join_needs_mtls());
+    let controller = broker.controller().clone();
+    let join_needs_mtls = enforcement::join_rule(broker);
     peers.serve(Inbound { shards, control, lags, calls, controller, join_needs_mtls });
     spawn(calls::serve(broker.clone(), called));
     spawn(calls::watch_links(broker.clone()));

@@ -67,6 +67,8 @@ pub enum Problem {
         /// The words that a Kafka tool would get; they name setting, value and what is expected.
         reason: String,
     },
+    /// Ports that are weaker than the strictest listener. The text has the remedies.
+    OpenPorts(String),
     /// A key of Kafka's that cannot be applied.
     KafkaKey {
         /// Where it stands.
@@ -102,6 +104,7 @@ impl fmt::Display for Problem {
                  write: {line}"
             ),
             Problem::BadTopicDefault { at, reason } => write!(f, "{at}: topic_defaults: {reason}"),
+            Problem::OpenPorts(text) => f.write_str(text),
             Problem::KafkaKey { at, key, reason } => write!(f, "{at}: Kafka's {key}: {reason}"),
         }
     }

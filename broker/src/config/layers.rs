@@ -6,6 +6,7 @@ use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use synod_client::cli::{plain_setting_value, text_of_toml, toml_error};
+use synod_node::config::Protection;
 use synod_node::kafka_config::group_config_table::group_broker_keys;
 use synod_node::kafka_config::topic_config_table::{TOPIC_KEYS, topic_key};
 use toml::de::{DeTable, DeValue};
@@ -398,6 +399,10 @@ impl Merge {
             self.bad_value(key, &value, expected, at);
         }
         self.problems.extend(of_listeners);
+        if self.problems.is_empty() {
+            let gaps = self.config.check_ports(Protection::default());
+            self.problems.extend(gaps.err().map(Problem::OpenPorts));
+        }
         if self.problems.is_empty() {
             Ok(Loaded { config: self.config, sources: self.sources, warnings: self.warnings })
         } else {

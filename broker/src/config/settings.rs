@@ -160,6 +160,11 @@ static GENERAL: &[Setting] = &[
     setting!(sqs_listen, "Listen address for the SQS API. Unset: disabled."),
     setting!(registry_listen, "Listen address for the schema registry's API. Unset: disabled."),
     setting!(
+        open_ports,
+        "Ports that may lack the TLS or authentication of the strictest listener: names of \
+         listeners, peer, http, kv, sqs and registry, separated by commas."
+    ),
+    setting!(
         cluster,
         "Initial brokers of the cluster; use the same list on each of them. A broker whose \
          node_id is not in the list joins through them. Unset: a single broker."
@@ -436,8 +441,7 @@ static GENERAL: &[Setting] = &[
     setting!(kv.advertise, "Address of kv_listen that is advertised to clients."),
     setting!(
         kv.protocol,
-        "Security protocol of kv_listen. Required if Kafka clients are authenticated or \
-         authorized. Unset: PLAINTEXT."
+        "Security protocol of kv_listen. Unset: TLS and SASL if a Kafka listener has them."
     ),
     setting!(
         kv.client_auth,

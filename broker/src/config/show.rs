@@ -10,7 +10,7 @@ use super::settings::{self, GROUP_DEFAULTS, Setting, TOPIC_DEFAULTS};
 use super::{ByteSize, Config, ListenerConfig, Loaded, Source, listeners};
 
 /// Settings whose default changes with `join`, `listeners` or `kafka_environment`.
-const UNPINNED: [&str; 4] = ["node_id", "listen", "http_listen", "data_dir"];
+const UNPINNED: [&str; 5] = ["node_id", "listen", "http_listen", "data_dir", "acl.super_users"];
 
 /// The documentation of one setting.
 #[derive(Clone, Debug)]

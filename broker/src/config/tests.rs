@@ -297,11 +297,11 @@ fn joining_needs_mtls_wherever_clients_are_authenticated() {
         (ssl, false),
         (&format!("{ssl}\nlistener.ssl.tls.client_auth = 'requested'"), true),
         ("acl.enabled = true", true),
-        ("listeners = 'PLAINTEXT://a:1,SASL_PLAINTEXT://a:2'", true),
+        ("listeners = 'PLAINTEXT://a:1,SASL_PLAINTEXT://a:2'\nopen_ports = 'PLAINTEXT'", true),
         ("kv_listen = 'a:1'\nkv.protocol = 'SASL_PLAINTEXT'", true),
         ("acl.enabled = true\npeers.allow_unauthenticated_join = true", false),
     ] {
-        assert_eq!(loaded(&file(settings)).config.join_needs_mtls(), is_needed, "{settings}");
+        assert_eq!(loaded(&file(settings)).config.join_needs_mtls(false), is_needed, "{settings}");
     }
 }
 
@@ -470,7 +470,7 @@ fn listeners_are_the_same_in_our_words_in_kafkas_and_in_variables() {
     let env = kafkas.map(|(key, value)| (settings::env_name(key), value.into())).into();
     assert_eq!(loaded(&Layers { env, ..Layers::default() }).config, ours.config);
     let shown = loaded(&file(&show_effective(&ours))).config;
-    assert_eq!(Config { chosen: Vec::new(), ..shown }, ours.config);
+    assert_eq!(Config { chosen: ours.config.chosen.clone(), ..shown }, ours.config);
     let listeners = ours.config.client_listeners();
     let asked: Vec<_> = listeners.iter().map(|it| (&*it.name, it.tls.client_auth)).collect();
     assert_eq!(asked, [("FAR_AWAY", ClientAuth::None), ("SSL", ClientAuth::Required)]);
@@ -525,7 +525,8 @@ fn listeners_replaces_listen_unless_that_is_a_flag_or_in_a_later_layer() {
         Layers { env: strings([("SYNOD_LISTEN", "b:2")]), ..file(list) },
         Layers { flags: [flag("listen", "b:2"), flag("listeners", secured)].concat(), ..file("") },
     ] {
-        assert_eq!(addresses(&loaded(&layers)), ["PLAINTEXT://b:2", secured]);
+        let flags = [layers.flags, flag("open_ports", "PLAINTEXT")].concat();
+        assert_eq!(addresses(&loaded(&Layers { flags, ..layers })), ["PLAINTEXT://b:2", secured]);
     }
 }
 
@@ -539,7 +540,7 @@ fn super_users_may_be_spelled_as_keytool_prints_them() {
 fn a_listener_that_allows_tokens_without_audience_needs_no_audience() {
     let found = loaded(&file(
         "listeners = 'SASL_PLAINTEXT://a:1'\nsasl.mechanisms = 'OAUTHBEARER'
-         oauth = { jwks = 'keys', issuer = 'idp' }
+         oauth = { jwks = 'keys', issuer = 'idp', required_claims = 'org=a' }
          listener.sasl_plaintext.oauth.allow_missing_audience = true",
     ));
     assert!(found.config.listeners[0].oauth.allow_missing_audience);

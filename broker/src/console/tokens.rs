@@ -34,7 +34,8 @@ pub(super) fn settings(
 
 fn provider(config: &Config, oauth: &OAuthConfig, client_id: &str) -> Result<Provider, String> {
     let own = &config.console;
-    let url = if config.http.tls { "https://{host}/console" } else { "http://{host}/console" };
+    let url =
+        if config.http_has_tls() { "https://{host}/console" } else { "http://{host}/console" };
     let tls = trusting(oauth.authority.as_deref(), None).map(|it| it.rustls_config());
     Ok(Provider {
         issuer: oauth.issuer.as_deref().unwrap_or_default().into(),

@@ -133,7 +133,8 @@ fn a_paused_or_throttled_mirror_shows_its_lag_and_holds_group_offsets_back() {
 #[test]
 fn lists_select_and_exclude_and_check_names_what_is_left_out() {
     let acls = ["--set=acl.enabled=true", "--set=acl.allow_if_no_acl_found=true"];
-    let ((_source, old), (_target, new)) = (start(&acls), start(&[]));
+    let (_source, old) = start(&acls);
+    let (_target, new) = start(&acls);
     old.run("topic create orders log-a __schemas");
     for group in ["billing", "audit", "other"] {
         old.run(&format!("group reset {group} --topic orders --to-earliest"));
@@ -145,7 +146,6 @@ fn lists_select_and_exclude_and_check_names_what_is_left_out() {
         "2 groups",
         "--groups: expression 3 matches nothing",
         "topic __schemas: it begins with __",
-        "ACLs: the source enforces them, but this cluster does not",
     ] {
         assert!(check.contains(text), "{text}: {check}");
     }
@@ -157,6 +157,10 @@ fn lists_select_and_exclude_and_check_names_what_is_left_out() {
         (&".*,!log.*".into(), Some(2))
     );
     assert_eq!([new.offsets("billing"), new.offsets("audit")], [[0]; 2]);
+
+    let (_open, open) = start(&[]);
+    open.fails(&format!("mirror create old {options}"), "but this cluster does not");
+    open.run(&format!("mirror create old {options} --skip-acls"));
 
     let (_strict, strict) = start(&[acls[0], "--set=acl.super_users=User:ANONYMOUS"]);
     let check = strict.run(&format!("mirror check {options}"));

@@ -99,7 +99,10 @@ fn tokens_come_from_the_endpoint_in_a_file_of_java_or_librdkafka() {
              sasl.oauthbearer.token.endpoint.url={url}\nsasl.oauthbearer.scope=read all\n{login}"
         );
         std::fs::write(directory.path().join("oauth"), text).expect("a file");
-        format!("mirror check --source {} --credentials oauth", source.listener("SASL_PLAINTEXT"))
+        format!(
+            "mirror check --source {} --credentials oauth --skip-acls",
+            source.listener("SASL_PLAINTEXT")
+        )
     };
     new.run(&check("sasl.oauthbearer.client.id=id\nsasl.oauthbearer.client.secret=secret"));
     new.run(&check("sasl.jaas.config=Module required clientId='id' clientSecret='secret';"));

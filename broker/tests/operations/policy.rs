@@ -44,7 +44,7 @@ fn joining_brokers_inherit_the_policy_and_a_weaker_value_is_overruled_with_a_war
         assert_eq!(setting(&first, id, "delete.topic.enable"), "false");
     }
     assert!(!run(&silent, &["topic", "delete", "ledger", "--yes"]).status.success());
-    let warning = "keeps more data than this broker's";
+    let warning = "a safer value than this broker's";
     assert!(weaker.stderr().contains(warning), "{}", weaker.stderr());
     assert!(!first.stderr().contains(warning) && !silent.stderr().contains(warning));
 }

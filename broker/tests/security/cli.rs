@@ -117,7 +117,8 @@ fn connections_and_broker_settings_need_permissions_on_the_cluster() {
 fn a_token_gets_in_and_what_has_no_rule_is_open_if_that_is_asked_for() {
     let (issuer, keys) = (Issuer::new(), tempfile::tempdir().expect("a directory"));
     let (site, _broker) = closed(&format!(
-        "sasl.mechanisms=SCRAM-SHA-512,OAUTHBEARER allow.everyone.if.no.acl.found=true {}",
+        "sasl.mechanisms=SCRAM-SHA-512,OAUTHBEARER allow.everyone.if.no.acl.found=true {} \
+         open_ports=SASL_SSL",
         issuer.publish(keys.path()).join(" ")
     ));
     site.write("token", &format!("{}\r\n", issuer.token("carol")));

@@ -217,7 +217,8 @@ fn redirected(from: &Uri, location: &str) -> Result<Uri> {
         _ => format!("{origin}{}/{location}", path.rsplit_once('/').unwrap_or_default().0),
     };
     let to: Uri = to.parse()?;
-    match is_https(&to) || to.scheme() == from.scheme() {
+    // A host that may be reached without TLS cannot extend that trust to another.
+    match is_https(&to) || (to.scheme(), to.host()) == (from.scheme(), from.host()) {
         true => Ok(to),
         false => Err(format!("not following a redirect to {to}, which is not https").into()),
     }

@@ -46,7 +46,7 @@ impl Run<'_> {
         });
         self.load(loads.collect()).await?;
 
-        let mut records = contents.records;
+        let (mut records, is_enforced) = policy::with_enforcement(contents.records);
         // Their groups' configs are restored in any case, and stand for them until the upgrade.
         records
             .retain(|record| is_current || !matches!(record, MetadataRecord::QueueChanged { .. }));
@@ -62,6 +62,9 @@ impl Run<'_> {
                 "retention now deletes the records that have expired since the backup".into(),
             );
         }
+        if is_enforced {
+            self.note_enforcement();
+        }
         // A coordinator would take a hidden topic for a deleted one, so they all start last.
         let (internal, others): (Vec<_>, Vec<_>) =
             contents.topics.iter().partition(|topic| is_internal(&topic.name));
@@ -72,6 +75,15 @@ impl Run<'_> {
             self.note("all mirrors are paused; continue them with `synod mirror resume`".into());
         }
         Ok(())
+    }
+
+    fn note_enforcement(&self) {
+        let acl = &self.archive.config.acl;
+        if !self.archive.image().enforces_acls(acl) {
+            self.note("the backup's ACLs are not enforced, because acl.enabled is false".into());
+        } else if !acl.enabled {
+            self.note("the backup's ACLs are enforced; acl.super_users names who is exempt".into());
+        }
     }
 
     async fn pause_retention(&self, old_defaults: ConfigMap) -> Result {

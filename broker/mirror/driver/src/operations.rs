@@ -10,7 +10,7 @@ use synod_wire::mirror::{MirrorOperation, MirrorSettings, split_patterns};
 
 use super::host::Host;
 use super::link::Link;
-use super::supervisor::{Selection, check};
+use super::supervisor::{Selection, check, check_enforcement};
 
 /// Most bytes in the addresses, the expressions and the file name of one mirror.
 const SETTINGS_SIZE: usize = 64 << 10;
@@ -37,7 +37,12 @@ pub(super) async fn operate(
             if patterns.any(|it| it.starts_with('!')) && !host.image().has_level(JOB_LEVEL) {
                 return Err(invalid(format!("excluding topics needs cluster version {JOB_LEVEL}")));
             }
-            source_cluster_id(host, &name, settings).await.map_err(invalid)?
+            let id = source_cluster_id(host, &name, settings).await.map_err(invalid)?;
+            if matches!(operation, MirrorOperation::Create(_)) {
+                let link = Link::new(host, settings.clone(), None);
+                check_enforcement(host, &link).await.map_err(|fault| invalid(fault.reason))?;
+            }
+            id
         }
         MirrorOperation::Rewind(topic) => {
             let image = host.image();

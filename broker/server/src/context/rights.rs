@@ -64,9 +64,14 @@ impl Context {
         self.connection.grants.lock().unwrap_or_else(PoisonError::into_inner).all.clear();
     }
 
+    /// Whether this broker enforces ACLs, by its own settings or by the cluster's.
+    pub(crate) fn enforces_acls(&self) -> bool {
+        self.broker().image_reader().look(|image| image.enforces_acls(&self.config().acl))
+    }
+
     /// Whether access rules bind this client.
     pub(crate) fn is_checked(&self) -> bool {
-        self.config().acl.enabled && self.connection.client.listener.is_some()
+        self.enforces_acls() && self.connection.client.listener.is_some()
     }
 
     /// Checks that the client may do to a resource what the request's API does.
@@ -160,13 +165,11 @@ impl Context {
     ) -> bool {
         let (config, acls) = (&self.config().acl, &image.security().acls);
         let decision = match name {
-            _ if config.super_users.iter().any(|it| access.principals().any(|own| own == it)) => {
-                None
-            }
+            _ if access.principals().any(|own| image.is_super_user(config, own)) => None,
             Some(name) => Some(image.decide_access(access, name)),
             None => Some(acls.decide_any(access)),
         };
-        let is_allowed = decision.is_none_or(|it| it.allows(config.allow_without_rules));
+        let is_allowed = decision.is_none_or(|it| it.allows(image.allows_without_acls(config)));
         let rule = || match decision {
             None => "super user".to_owned(),
             Some(Decision::Rule(acl)) => acl.to_string(),

@@ -1,6 +1,8 @@
 //! Accepts HTTP connections and limits the resources of each.
 
 use std::convert::Infallible;
+use std::future::ready;
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
@@ -14,7 +16,8 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use rustix::process::{Resource, getrlimit};
-use tokio::net::TcpListener;
+use rustls::ServerConfig;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
@@ -22,7 +25,7 @@ use super::console::ConsoleSlot;
 use super::routes::Router;
 use crate::http_port::{HttpPort, http1};
 use crate::net::{Stream, UnauthenticatedConnections};
-use crate::security::HttpSecurity;
+use crate::security::{HttpSecurity, TLS_HANDSHAKE};
 
 /// Connections at once, because each may hold the text of a scrape. One more takes the place of an
 /// older one: silent ones would otherwise keep out a supervisor's probes.
@@ -90,15 +93,21 @@ pub(super) async fn serve(
         workers: UnauthenticatedConnections::new(worker_limit, Duration::MAX),
     });
     let spawn = |socket, peer: SocketAddr, open| {
-        let handshake = timeout(TLS_TIMEOUT, Stream::accept(socket, security.tls()));
+        let handshake = timeout(TLS_TIMEOUT, accept(socket, security.tls()));
         let services = services.clone();
         let places = places.clone();
         let port = port.clone();
         tokio::spawn(async move {
             let usage = Usage::default();
             let served = async {
-                if let Ok(Ok(stream)) = handshake.await {
-                    serve_connection(stream, peer.ip(), services, &usage, &port).await;
+                match handshake.await {
+                    Ok(Ok(Accepted::Whole(stream))) => {
+                        serve_connection(stream, peer.ip(), services, &usage, &port).await;
+                    }
+                    Ok(Ok(Accepted::Probe(socket))) => {
+                        serve_probe(socket, services.router, &port).await;
+                    }
+                    _ => {}
                 }
             };
             places.hold(peer.ip(), &usage, served).await;
@@ -107,6 +116,31 @@ pub(super) async fn serve(
     };
     // Probes and scrapes must get through while clients use all of the broker's connections.
     port.accept(listener, None, spawn).await;
+}
+
+/// A connection, by what it may use.
+enum Accepted {
+    Whole(Stream),
+    /// It does not use the port's TLS, which supervisors and load balancers often cannot.
+    Probe(TcpStream),
+}
+
+async fn accept(socket: TcpStream, tls: Option<Arc<ServerConfig>>) -> io::Result<Accepted> {
+    let mut first = [0];
+    if tls.is_some() && socket.peek(&mut first).await? > 0 && first != [TLS_HANDSHAKE] {
+        return Ok(Accepted::Probe(socket));
+    }
+    Stream::accept(socket, tls).await.map(Accepted::Whole)
+}
+
+async fn serve_probe(socket: TcpStream, router: Router, port: &HttpPort) {
+    let service = service_fn(|request: Request<Incoming>| {
+        let response = ready(router.respond_without_tls(&request.into_parts().0));
+        port.measure(response).map(Ok::<_, Infallible>)
+    });
+    let connection =
+        http1(HEAD_TIMEOUT).max_headers(HEADERS).serve_connection(TokioIo::new(socket), service);
+    port.drive(connection, |it| it.graceful_shutdown(), sleep(CONNECTION_AGE)).await;
 }
 
 impl Places {
@@ -170,7 +204,6 @@ async fn serve_connection(
 #[cfg(test)]
 mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    use tokio::net::TcpStream;
     use tokio_util::sync::{CancellationToken, DropGuard};
 
     use super::*;

@@ -65,24 +65,42 @@ impl Router {
 
     pub(super) async fn respond(&self, request: Parts) -> Response {
         let given = request.headers.get(header::AUTHORIZATION).and_then(|it| it.to_str().ok());
-        let is_read = matches!(request.method, Method::GET | Method::HEAD);
+        let is_admitted = self.security.admits(given.unwrap_or_default());
+        if !(is_admitted && request.uri.path() == "/readyz")
+            && let Some(response) = self.probe(&request)
+        {
+            return response;
+        }
         match request.uri.path() {
-            path if path != "/healthz" && !self.security.admits(given.unwrap_or_default()) => {
+            _ if !is_admitted => {
                 let text = "send Authorization: Bearer with a token from http.token_file\n";
                 response(StatusCode::UNAUTHORIZED, Some((header::WWW_AUTHENTICATE, "Bearer")), text)
             }
-            "/" | "/metrics" | "/healthz" | "/readyz" if !is_read => {
+            "/" | "/metrics" | "/healthz" | "/readyz" if !is_read(&request) => {
                 response(StatusCode::METHOD_NOT_ALLOWED, Some((header::ALLOW, "GET,HEAD")), "")
             }
             "/" => index(),
             "/metrics" => self.scrape().await,
-            // Readiness without its reason, which needs no token.
-            "/healthz" if request.uri.query() == Some("ready") => {
-                response(readyz(&self.health).status(), None, "")
-            }
-            "/healthz" => healthz(&self.health),
             "/readyz" => readyz(&self.health),
             _ => response(StatusCode::NOT_FOUND, None, "not found; / lists the endpoints\n"),
+        }
+    }
+
+    /// Responds to a request without TLS on a port that has TLS.
+    pub(super) fn respond_without_tls(&self, request: &Parts) -> Response {
+        let text = "this port uses TLS, except for /healthz and /readyz; use https\n";
+        self.probe(request).unwrap_or_else(|| response(StatusCode::BAD_REQUEST, None, text))
+    }
+
+    /// Health probes need neither TLS nor a token, so readiness comes without its reason.
+    fn probe(&self, request: &Parts) -> Option<Response> {
+        match (request.uri.path(), request.uri.query()) {
+            _ if !is_read(request) => None,
+            ("/readyz", _) | ("/healthz", Some("ready")) => {
+                Some(response(readyz(&self.health).status(), None, ""))
+            }
+            ("/healthz", _) => Some(healthz(&self.health)),
+            _ => None,
         }
     }
 
@@ -91,6 +109,10 @@ impl Router {
         let body = Bytes::from_owner(Scrape { text: self.metrics.exposition(), _permit });
         response(StatusCode::OK, Some((header::CONTENT_TYPE, Metrics::CONTENT_TYPE)), body)
     }
+}
+
+fn is_read(request: &Parts) -> bool {
+    matches!(request.method, Method::GET | Method::HEAD)
 }
 
 fn index() -> Response {

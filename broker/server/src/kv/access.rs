@@ -53,7 +53,8 @@ impl Caller {
             }
         };
         self.client.admit();
-        if !port.broker.config().acl.enabled {
+        if !port.broker.image_reader().look(|image| image.enforces_acls(&port.broker.config().acl))
+        {
             return Ok(());
         }
         let context = Context::new(port.broker.clone(), Some(port.listener.clone()), *local, *peer);

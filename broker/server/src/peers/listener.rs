@@ -31,6 +31,16 @@ use crate::net::{Stream, UnauthenticatedConnections, plain};
 use crate::random::random_id;
 use crate::security::PeerSecurity;
 
+/// Tells whether a new broker has to authenticate by mTLS at present.
+#[derive(Clone)]
+pub(crate) struct JoinRule(pub(crate) Arc<dyn Fn() -> bool + Send + Sync>);
+
+impl std::fmt::Debug for JoinRule {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("JoinRule")
+    }
+}
+
 /// Where introduced connections lead, once the broker serves.
 #[derive(Debug)]
 pub(crate) struct Inbound {
@@ -45,7 +55,7 @@ pub(crate) struct Inbound {
     /// Whoever admits brokers.
     pub(crate) controller: ControllerHandle,
     /// Whether brokers that are not members have to authenticate by mTLS.
-    pub(crate) join_needs_mtls: bool,
+    pub(crate) join_needs_mtls: JoinRule,
 }
 
 /// A control message, who sent it, and the memory that it takes until it is handled.
@@ -163,7 +173,7 @@ impl Door {
         }
         let inbound = self.inbound.get();
         let is_untrusted =
-            socket.certificate().is_none() && inbound.is_some_and(|it| it.join_needs_mtls);
+            socket.certificate().is_none() && inbound.is_some_and(|it| (it.join_needs_mtls.0)());
         if let Channel::Join { .. } = hello.channel {
             let response = if is_untrusted {
                 admission::reject_unauthenticated(&self.registry, remote)
@@ -226,7 +236,9 @@ impl Door {
         // A broker may have joined unnoticed. That claim needs the same proof as a join itself.
         let is_member =
             self.registry.contacts.membership().member(BrokerId(hello.from.node)).is_some();
-        if !is_member && !is_authenticated && self.inbound.get().is_none_or(|it| it.join_needs_mtls)
+        if !is_member
+            && !is_authenticated
+            && self.inbound.get().is_none_or(|it| (it.join_needs_mtls.0)())
         {
             return Err(Refusal::Unverified);
         }

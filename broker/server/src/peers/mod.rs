@@ -57,7 +57,7 @@ pub use hello::Introduction;
 #[cfg(feature = "simulator")]
 pub use hello::Mismatch;
 pub(crate) use links::{ControlLinks, Links};
-pub(crate) use listener::{Inbound, Received};
+pub(crate) use listener::{Inbound, JoinRule, Received};
 pub(crate) use presence::PresenceReader;
 pub(crate) use reader::Introduced;
 use synod_log::identity::{ClusterId, DirectoryId, IncarnationHistory, InitialMembership};

@@ -70,7 +70,7 @@ fn side_with(listener: TcpListener, own: Own, join_needs_mtls: bool) -> Side {
         lags: Inbound::lags().0,
         calls: Inbound::calls().0,
         controller: crate::handles::controller::ControllerHandle::new(1).0,
-        join_needs_mtls,
+        join_needs_mtls: JoinRule(Arc::new(move || join_needs_mtls)),
     });
     Side { peers, control, _shards: shards, metrics }
 }

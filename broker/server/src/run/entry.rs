@@ -8,7 +8,7 @@ use std::sync::Arc;
 use synod_log::data_dir::{ClaimedDir, DataDir};
 use synod_log::identity::{DirectoryId, InitialMembership};
 use synod_log::os::OsStorage;
-use synod_node::config::{Cluster, Config, HostPort, PeerTls, Seed};
+use synod_node::config::{Cluster, Config, HostPort, PeerTls, Protection, Seed};
 use synod_node::messages::Incarnation;
 use tokio::spawn;
 
@@ -85,6 +85,7 @@ impl Entry {
             &health,
         )
         .await?;
+        super::enforcement::check_ports(&config, listeners.peer_address, Protection::default())?;
         let claimed = used.map_or_else(claim, Ok)?;
         check_membership(&claimed, &config)?;
         second_cluster::check(claimed.path())?;

@@ -50,14 +50,8 @@ impl Jwks {
         let place = config.jwks.as_deref().ok_or("oauth.jwks is not set")?;
         let tls = match place.split_once("://") {
             Some(("https", _)) => Ok(trusting(config)?),
-            Some(("http", _)) => {
-                tracing::warn!(
-                    "oauth.jwks is fetched without TLS, so an attacker on the network can forge \
-                     the keys; use an https URL"
-                );
-                // It may redirect to https.
-                trusting(config)
-            }
+            // It may redirect to https.
+            Some(("http", _)) => trusting(config),
             _ => {
                 let path = Path::new(place.strip_prefix("file:").unwrap_or(place));
                 return watcher.watch_file(path, Keys::parse).map(Jwks::File);

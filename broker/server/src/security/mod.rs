@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
-use synod_node::config::{ClientAuth, Config, ListenerConfig, PeerTls, TlsConfig};
+use synod_node::config::{ClientAuth, Config, ListenerConfig, TlsConfig};
 
 pub use self::claims::{has_groups, token_user};
 use self::jwks::Jwks;
@@ -70,27 +70,13 @@ impl Security {
         let peers =
             PeerSecurity::load(config, &mut watcher).map_err(|it| format!("peers: {it}"))?;
         let http = HttpSecurity::load(config, &mut watcher).map_err(|it| format!("HTTP: {it}"))?;
-        warn_of_gaps(config);
-        config.less_protected_ports().iter().for_each(|port| tracing::warn!("{port}"));
+        let acl = &config.acl;
+        if acl.enabled && acl.super_users.is_empty() && !acl.allow_without_rules {
+            tracing::warn!(
+                "acl.super_users is empty: only principals with Alter on the cluster can change ACLs"
+            );
+        }
         Ok(Security { listeners, kv, sqs, registry, peers, http, watcher })
-    }
-}
-
-fn warn_of_gaps(config: &Config) {
-    let acl = &config.acl;
-    if acl.enabled && acl.super_users.is_empty() && !acl.allow_without_rules {
-        tracing::warn!(
-            "acl.super_users is empty: only principals with Alter on the cluster can change ACLs"
-        );
-    }
-    let is_guarded = acl.enabled || config.listeners.iter().any(|it| it.protocol.has_sasl());
-    if is_guarded
-        && (config.voter_count() > 1 || config.joins())
-        && config.peers.tls != PeerTls::Require
-    {
-        tracing::warn!(
-            "clients are authenticated or authorized, but brokers are not; set peers.tls = require"
-        );
     }
 }
 
@@ -141,15 +127,22 @@ impl Listener {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HttpSecurity {
     tls: Option<Watched<ServerConfig>>,
+    needs_token: bool,
     tokens: Option<Watched<Vec<String>>>,
 }
 
 impl HttpSecurity {
     fn load(config: &Config, watcher: &mut Watcher) -> Result<HttpSecurity, String> {
-        let files = TlsConfig { client_auth: ClientAuth::None, ..config.tls.clone() };
-        let tls = config.http.tls.then(|| tls::watch(&files, watcher, |it| it.server()));
+        let files = TlsConfig { client_auth: ClientAuth::None, ..config.port_tls() };
+        let tls = config.http_has_tls().then(|| tls::watch(&files, watcher, |it| it.server()));
         let tokens = config.http.token_file.as_ref().map(|it| watcher.watch_file(it, read_tokens));
-        Ok(HttpSecurity { tls: tls.transpose()?, tokens: tokens.transpose()? })
+        let needs_token = config.http_needs_token();
+        if needs_token && tokens.is_none() {
+            tracing::info!(
+                "/metrics is closed, like the listeners; set http.token_file to scrape it"
+            );
+        }
+        Ok(HttpSecurity { tls: tls.transpose()?, needs_token, tokens: tokens.transpose()? })
     }
 
     pub(crate) fn tls(&self) -> Option<Arc<ServerConfig>> {
@@ -158,7 +151,7 @@ impl HttpSecurity {
 
     /// Whether a request with this `Authorization` is served.
     pub(crate) fn admits(&self, authorization: &str) -> bool {
-        let Some(tokens) = &self.tokens else { return true };
+        let Some(tokens) = &self.tokens else { return !self.needs_token };
         let Some(given) = sasl::bearer(authorization) else { return false };
         tokens.current().iter().any(|token| scram::is_same(token.as_bytes(), given.as_bytes()))
     }

@@ -195,7 +195,11 @@ fn a_secured_cluster_stays_secured() {
     assert!(config.acl.enabled && config.acl.super_users.len() == 2);
 
     let replication = secured.replace("KRAFT:SSL", "KRAFT:PLAINTEXT");
-    assert_eq!(imported(&replication).peers.tls, PeerTls::Off);
+    let open = import(&replication);
+    assert!(!open.is_complete());
+    assert!(open.problems[0].to_string().ends_with(r#"open_ports = "peer""#), "{open:?}");
+    let permitted = file(&format!("open_ports = 'peer'\n{}", open.to_toml()));
+    assert_eq!(load(&permitted).config.peers.tls, PeerTls::Off);
     for key in ["inter.broker.listener.name=OUTSIDE", "security.inter.broker.protocol=SASL_SSL"] {
         assert_eq!(imported(&format!("{replication}\n{key}")).peers.tls, PeerTls::Require);
     }

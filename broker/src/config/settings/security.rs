@@ -70,7 +70,11 @@ pub(super) static SETTINGS: &[Setting] = &[
         "Whether a user name may be an email address that the provider has not verified."
     ),
     setting!(oauth.required_claims, "Claims that every token must have, with their values."),
-    setting!(acl.enabled, "Whether ACLs are enforced."),
+    setting!(
+        acl.enabled,
+        "Whether the cluster enforces ACLs. Unset: it does if another acl.* setting is set, or if \
+         it did before."
+    ),
     setting!(acl.super_users, "Principals that may perform any operation, regardless of ACLs."),
     Setting {
         key: "acl.allow_if_no_acl_found",
@@ -104,24 +108,32 @@ pub(super) static SETTINGS: &[Setting] = &[
         peers.allow_unauthenticated_join,
         "Whether a broker that authenticates clients admits new brokers without mTLS."
     ),
-    setting!(sqs.tls, "Whether sqs_listen uses TLS, with tls.certificate."),
+    setting!(
+        sqs.tls,
+        "Whether sqs_listen uses TLS. Unset: off loopback, it does if a listener does."
+    ),
     setting!(
         sqs.encrypted_disks,
         "Declares that all brokers' disks are encrypted, so queues may set SqsManagedSseEnabled."
     ),
     setting!(
         registry.tls,
-        "Whether registry_listen uses TLS. Unset: it does if all Kafka listeners do."
+        "Whether registry_listen uses TLS. Unset: it does if a listener does; on loopback, if all \
+         do."
     ),
     setting!(
         registry.allow_anonymous,
         "Whether the schema registry serves requests without credentials, as User:ANONYMOUS, \
          although a Kafka listener authenticates its clients."
     ),
-    setting!(http.tls, "Whether the HTTP port uses TLS, with tls.certificate."),
+    setting!(
+        http.tls,
+        "Whether the HTTP port uses TLS. Unset: off loopback, it does if a listener does."
+    ),
     setting!(
         http.token_file,
-        "File with bearer tokens, one per line. Then /metrics, /readyz and / require one."
+        "File with bearer tokens, one per line. Then /metrics, / and the reason in /readyz require \
+         one."
     ),
     setting!(console.enabled, "Whether the HTTP port serves the web console and the HTTP API."),
     setting!(

@@ -30,6 +30,7 @@ use tokio::time::{Instant, timeout};
 use self::barrier::Barrier;
 pub(super) use self::check::check;
 use self::groups::{Groups, Pass};
+pub(super) use self::security::check_enforcement;
 pub(super) use self::selection::Selection;
 use super::Task;
 use super::host::Host;

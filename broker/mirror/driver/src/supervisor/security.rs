@@ -16,6 +16,8 @@ use synod_wire::mirror::{MirrorSettings, MirrorState, SourceQuery};
 use synod_wire::security::{Acl, Operation, Permission};
 
 use super::{Notes, Scan};
+use crate::host::Host;
+use crate::link::Link;
 
 /// Most changes in one request to the controller.
 const CHANGE_COUNT: usize = 1000;
@@ -23,6 +25,25 @@ const CHANGE_COUNT: usize = 1000;
 const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 
 const LOOP: &str = "the source copies them from this cluster too, so a removed one could come back";
+
+const NOT_ENFORCED: &str = "the source enforces them, but this cluster does not; set acl.enabled on \
+    its brokers, or pass --skip-acls";
+
+/// Rejects a new mirror whose records every client could read here, but not at the source.
+pub(crate) async fn check_enforcement(host: &Host, link: &Link) -> Result<(), Fault> {
+    if link.settings.skip_acls || host.image().enforces_acls(host.acl_config()) {
+        return Ok(());
+    }
+    let is_enforced = match link.admin().await?.acls().await {
+        Err(error) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => Ok(true),
+        acls => optional(acls).map(|acls| acls.is_some()),
+    };
+    match is_enforced {
+        Ok(false) => Ok(()),
+        Ok(true) => Err(Fault::lasting(format!("ACLs: {NOT_ENFORCED}"))),
+        Err(reason) => Err(Fault::passing(format!("ACLs: {reason}"))),
+    }
+}
 
 /// The source's ACLs and quotas, as changes. `None` for a kind that is not to be copied.
 pub(super) struct Source {
@@ -52,6 +73,10 @@ async fn read_acls(scan: &Scan<'_>, notes: &mut Notes) -> Result<Option<Vec<Chan
         optional(admin.acls().await)
     };
     match found {
+        Ok(Some(_)) if !scan.image.enforces_acls(scan.host.acl_config()) => {
+            notes.problem("ACLs", NOT_ENFORCED);
+            Ok(None)
+        }
         Ok(Some(all)) => {
             compare_enforcement(scan, notes).await?;
             Ok(Some(all.into_iter().filter_map(|found| acl(found, notes)).collect()))
@@ -98,11 +123,7 @@ async fn read_quotas(scan: &Scan<'_>, notes: &mut Notes) -> Result<Option<Vec<Ch
 
 /// For a source that enforces ACLs, warns if the same ACLs allow something else here.
 async fn compare_enforcement(scan: &Scan<'_>, notes: &mut Notes) -> Result<(), Fault> {
-    let local = scan.host.acl_config();
-    if !local.enabled {
-        notes.warn("ACLs", "the source enforces them, but this cluster does not; set acl.enabled");
-        return Ok(());
-    }
+    let here = scan.image.allows_without_acls(scan.host.acl_config());
     let mut allows = scan.link.query(&SourceQuery::AllowsWithoutAcl).await?;
     if let (None, Some(broker)) = (allows, scan.source.brokers().next()) {
         let settings =
@@ -117,9 +138,8 @@ async fn compare_enforcement(scan: &Scan<'_>, notes: &mut Notes) -> Result<(), F
             }
         });
     }
-    if allows != Some(local.allow_without_rules) {
+    if allows != Some(here) {
         let there = allows.map_or("hidden".into(), |allows| allows.to_string());
-        let here = local.allow_without_rules;
         notes.warn("ACLs", format!("{ALLOW_EVERYONE} is {there} at the source, and {here} here"));
     }
     Ok(())

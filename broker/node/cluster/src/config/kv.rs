@@ -10,7 +10,7 @@ use super::{ByteSize, ClientAuth, Config, HostPort, ListenerConfig, TlsConfig};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KvConfig {
     pub advertise: Option<HostPort>,
-    /// `None`: plain text, which a cluster that checks its clients has to ask for by name.
+    /// `None`: as the strictest Kafka listeners.
     pub protocol: Option<Protocol>,
     /// `None`: as the strictest listener on an SSL port, and no certificates on a SASL_SSL port.
     pub client_auth: Option<ClientAuth>,
@@ -41,7 +41,9 @@ impl Config {
     /// The port for etcd's clients, if there is one.
     pub fn kv_listener(&self) -> Option<ListenerConfig> {
         let (address, advertise) = (self.kv_listen.clone()?, self.kv.advertise.clone());
-        let mut listener = self.as_listener("KV", self.kv.protocol.unwrap_or(Protocol::Plaintext));
+        let protocol = self.kv.protocol.unwrap_or_else(|| self.strictest_protocol());
+        let mut listener =
+            ListenerConfig { tls: self.port_tls(), ..self.as_listener("KV", protocol) };
         // A listener that is stricter than `tls` also says who signs and names its clients.
         for other in self.listeners.iter().filter(|it| it.protocol.has_tls()) {
             if other.tls.client_auth > listener.tls.client_auth {
@@ -67,13 +69,8 @@ impl Config {
     /// What `kv_listen` lacks, if anything.
     pub(super) fn check_kv(&self) -> Option<&'static str> {
         let ListenerConfig { protocol, tls, sasl, advertise, .. } = self.kv_listener()?;
-        let is_guarded = self.listeners.iter().any(|it| it.protocol != Protocol::Plaintext);
         let lacks_authority = tls.client_auth != ClientAuth::None && tls.authority.is_none();
         let needs = [
-            (
-                self.kv.protocol.is_none() && (is_guarded || self.acl.enabled),
-                "kv.protocol to be set too, since this broker secures its other listeners",
-            ),
             (protocol.has_tls() && tls.certificate.is_none(), "tls.certificate to be set too"),
             (protocol.has_tls() && lacks_authority, "tls.ca_file to be set too"),
             (protocol.has_sasl() && sasl.mechanisms.is_empty(), "sasl.mechanisms to include PLAIN"),

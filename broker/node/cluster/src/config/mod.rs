@@ -20,6 +20,7 @@ pub use groups::GroupConfig;
 pub use kv::KvConfig;
 pub use memory::MemoryConfig;
 pub use object_store::{BackupConfig, ObjectStoreConfig};
+pub use protection::Protection;
 pub use registry::RegistryConfig;
 pub use required_claims::{RequiredClaim, RequiredClaims};
 pub use security::{
@@ -123,6 +124,8 @@ pub struct Config {
     pub sasl: SaslConfig,
     pub oauth: OAuthConfig,
     pub acl: AclConfig,
+    /// The ports that may be weaker than the strictest listener, separated by commas.
+    pub open_ports: Option<Box<str>>,
     pub peers: PeersConfig,
     pub http: HttpConfig,
     pub console: ConsoleConfig,
@@ -238,6 +241,7 @@ impl Default for Config {
             sasl: SaslConfig::default(),
             oauth: OAuthConfig::default(),
             acl: AclConfig::default(),
+            open_ports: None,
             peers: PeersConfig {
                 tls: PeerTls::Off,
                 certificate: None,
@@ -310,14 +314,15 @@ impl Config {
     }
 
     /// Whether a new broker has to authenticate by mTLS. A broker can read and change everything,
-    /// so this holds wherever clients are authenticated or authorized.
-    pub fn join_needs_mtls(&self) -> bool {
+    /// so this holds wherever clients are authenticated or authorized, here or in the cluster.
+    pub fn join_needs_mtls(&self, is_cluster_secured: bool) -> bool {
         let authenticates = |it: ListenerConfig| {
             it.protocol.has_sasl()
                 || it.protocol.has_tls() && it.tls.client_auth != ClientAuth::None
         };
         let mut listeners = self.client_listeners().into_iter().chain(self.kv_listener());
-        !self.peers.allow_unauthenticated_join && (self.acl.enabled || listeners.any(authenticates))
+        let is_secured = is_cluster_secured || self.acl.enabled || listeners.any(authenticates);
+        is_secured && !self.peers.allow_unauthenticated_join
     }
 
     /// All brokers that the setting `join` names.
@@ -366,9 +371,13 @@ impl Config {
             "delete_topic_enable",
             "deleted_topic_retention",
             "groups.offsets_retention",
+            "acl.enabled",
         ];
         self.chosen = open.into_iter().filter(|key| is_set(key)).collect();
         self.fit_memory(&is_set);
+        if !is_set("acl.enabled") {
+            self.acl.enabled |= is_set("acl.super_users") || is_set("acl.allow_if_no_acl_found");
+        }
         let replicas = self.voter_count().clamp(1, DEFAULT_REPLICAS) as u16;
         if !is_set("default_replication_factor") {
             self.default_replication_factor = replicas;
@@ -428,11 +437,15 @@ impl Config {
             problems
                 .push(("peers.tls", "off, unless tls.certificate and tls.ca_file are set".into()));
         }
-        if self.http.tls && self.tls.certificate.is_none() {
-            problems.push(("http.tls", "false, unless tls.certificate is set".into()));
+        for (key, has_tls) in [("http.tls", self.http.tls), ("sqs.tls", self.sqs.tls)] {
+            if has_tls == Some(true) && self.port_tls().certificate.is_none() {
+                problems.push((key, "false, unless tls.certificate is set".into()));
+            }
         }
-        if self.sqs.tls && self.tls.certificate.is_none() {
-            problems.push(("sqs.tls", "false, unless tls.certificate is set".into()));
+        if !self.acl.enabled && (!self.acl.super_users.is_empty() || self.acl.allow_without_rules) {
+            let expected = "true, unless the other acl.* settings are removed: they have no effect \
+                            without enforcement";
+            problems.push(("acl.enabled", expected.into()));
         }
         let lacks_certificate =
             |port: ListenerConfig| port.protocol.has_tls() && port.tls.certificate.is_none();

@@ -2,11 +2,12 @@
 
 use synod_wire::security::Protocol;
 
+use super::protection::REGISTRY;
 use super::{ClientAuth, Config, ListenerConfig};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RegistryConfig {
-    /// `None`: if all Kafka listeners use TLS.
+    /// `None`: inherited from the listeners, and on loopback if all of them use TLS.
     pub tls: Option<bool>,
     pub allow_anonymous: bool,
 }
@@ -18,7 +19,8 @@ impl Config {
         let address = self.registry_listen.clone()?;
         let kafka = self.client_listeners();
         let is_usual = kafka.iter().all(|listener| listener.protocol.has_tls());
-        let has_tls = self.registry.tls.unwrap_or(is_usual);
+        let has_tls =
+            self.registry.tls.unwrap_or(is_usual || self.inherited(REGISTRY, &address).tls);
         let protocol = if has_tls { Protocol::Ssl } else { Protocol::Plaintext };
         let own = self.as_listener("REGISTRY", protocol);
         let secured = kafka.into_iter().filter(|listener| listener.protocol.has_tls());
@@ -57,7 +59,7 @@ mod tests {
             (&[Ssl], true, false),
             (&[SaslSsl], true, true),
             (&[SaslPlaintext], false, true),
-            (&[Plaintext, SaslSsl], false, true),
+            (&[Plaintext, SaslSsl], true, true),
         ] {
             let config = config(protocols);
             assert_eq!(config.registry_listener().unwrap().protocol.has_tls(), has_tls);

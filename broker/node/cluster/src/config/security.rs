@@ -95,7 +95,8 @@ pub struct PeersConfig {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HttpConfig {
-    pub tls: bool,
+    /// `None`: see [`Config::http_has_tls`](super::Config::http_has_tls).
+    pub tls: Option<bool>,
     pub token_file: Option<PathBuf>,
 }
 

@@ -119,6 +119,7 @@ impl BrokerKey {
 /// The configuration with the values that the cluster's policy puts in place of the broker's own.
 fn with_policy(own: &Config, image: &MetadataImage) -> Config {
     let mut config = own.clone();
+    config.acl = image.acl_config(&own.acl);
     config.delete_topic_enable = image.may_delete_topics(own.delete_topic_enable);
     config.groups.offsets_retention = image.offsets_retention(own.groups.offsets_retention);
     config.default_replication_factor =
@@ -380,9 +381,8 @@ static FIXED: &[FixedKey] = &[
     fixed!(
         "synod.less.protected.ports",
         String,
-        |c| Some(c.less_protected_ports().join("; ")),
-        "The ports that lack TLS or authentication although another port has it, or that are open \
-         to every account of oauth.issuer."
+        |c| Some(c.permitted_gaps().join("; ")),
+        "What the ports that are open on purpose lack (open_ports)."
     ),
     fixed!(
         "transaction.max.timeout.ms",

@@ -1,4 +1,4 @@
-//! The cluster's policy: the settings of brokers' configurations that decide about data.
+//! The cluster's policy: the settings of brokers' configurations that decide about data and access.
 //!
 //! Any broker may lead a partition, coordinate a group or control the cluster, so all must use the
 //! same values. Each broker *declares* the ones that its configuration sets, and the controller
@@ -10,9 +10,12 @@
 //! Both are stored among the dynamic broker settings, under names that clients cannot set. The
 //! values in force are settings of all brokers, so a backup has them.
 
+mod enforcement;
+
 use std::cmp;
 use std::time::Duration;
 
+pub use self::enforcement::with_enforcement;
 use super::image::ConfigMap;
 use super::record::ConfigScope;
 use super::{BrokerId, MetadataImage, MetadataRecord};
@@ -30,21 +33,32 @@ pub struct PolicyKey {
     pub setting: &'static str,
     built_in: &'static str,
     strength: Strength,
+    choice: Choice,
 }
 
-/// Which of two values loses less data.
+/// How the value in force follows from the brokers' values.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Choice {
+    Strongest,
+    /// Brokers that declare nothing have no say.
+    StrongestDeclared,
+    /// It changes, in either direction, only when all brokers hold the new value.
+    Unanimous,
+}
+
+/// Which of two values is safer.
 #[derive(Clone, Copy, Debug)]
 enum Strength {
     /// The larger number. A negative one means no limit.
     Larger,
-    /// Only what both values permit: the items that both lists have.
-    Common,
-    /// `false`.
-    Disabled,
+    /// Only what both values permit: the items that both lists have. This is their separator.
+    Common(&'static str),
+    /// This one of `true` and `false`.
+    Flag(&'static str),
 }
 
 const fn key(setting: &'static str, built_in: &'static str, strength: Strength) -> PolicyKey {
-    PolicyKey { setting, built_in, strength }
+    PolicyKey { setting, built_in, strength, choice: Choice::Strongest }
 }
 
 const WEEK_MS: &str = "604800000";
@@ -54,22 +68,28 @@ const BACKUP_RETENTION: PolicyKey = key("backup.retention", WEEK_MS, Strength::L
 const DELETED_TOPICS: PolicyKey = key("deleted_topic_retention", DAY_MS, Strength::Larger);
 const OFFSETS_RETENTION: PolicyKey = key("groups.offsets_retention", WEEK_MS, Strength::Larger);
 const REPLICAS: PolicyKey = key("default_replication_factor", "3", Strength::Larger);
-const TOPIC_DELETION: PolicyKey = key("delete_topic_enable", "true", Strength::Disabled);
+const TOPIC_DELETION: PolicyKey = key("delete_topic_enable", "true", Strength::Flag("false"));
 
-/// All settings of the policy.
-pub static POLICY_KEYS: [PolicyKey; 11] = [
+/// The settings in which the value in force overrules a broker's own.
+pub static POLICY_KEYS: [PolicyKey; 13] = [
+    enforcement::ACLS,
+    enforcement::ALLOW_WITHOUT_ACLS,
     BACKUP_RETENTION,
     DELETED_TOPICS,
     OFFSETS_RETENTION,
     REPLICAS,
     TOPIC_DELETION,
-    key("topic_defaults.cleanup.policy", "delete", Strength::Common),
+    key("topic_defaults.cleanup.policy", "delete", Strength::Common(",")),
     key("topic_defaults.delete.retention.ms", DAY_MS, Strength::Larger),
     key("topic_defaults.min.compaction.lag.ms", "0", Strength::Larger),
     key("topic_defaults.min.insync.replicas", "1", Strength::Larger),
     key("topic_defaults.retention.bytes", "-1", Strength::Larger),
     key("topic_defaults.retention.ms", WEEK_MS, Strength::Larger),
 ];
+
+fn all_keys() -> impl Iterator<Item = &'static PolicyKey> {
+    POLICY_KEYS.iter().chain(&enforcement::OTHER_KEYS)
+}
 
 /// Whether a name among the dynamic settings belongs to the policy.
 #[must_use]
@@ -89,6 +109,7 @@ pub fn declarations(config: &Config) -> ConfigMap {
         (TOPIC_DELETION, config.delete_topic_enable.to_string()),
     ];
     let chosen = own.into_iter().filter(|(key, _)| config.is_chosen(key.setting));
+    let chosen = chosen.chain(enforcement::declarations(config));
     let of_topics = POLICY_KEYS.iter().filter_map(|key| {
         let value = config.topic_defaults.get(key.topic_setting()?)?;
         Some((key.setting.to_owned(), value.clone()))
@@ -101,7 +122,7 @@ pub fn declarations(config: &Config) -> ConfigMap {
 pub fn declare(image: &MetadataImage, broker: BrokerId, values: &ConfigMap) -> Vec<MetadataRecord> {
     let scope = ConfigScope::Broker(broker);
     let mut records = Vec::new();
-    for key in &POLICY_KEYS {
+    for key in all_keys() {
         let value = values.get(key.setting).map(String::as_str);
         if value == key.stored(image, scope) {
             continue;
@@ -126,11 +147,18 @@ pub fn declare(image: &MetadataImage, broker: BrokerId, values: &ConfigMap) -> V
 #[must_use]
 pub fn settle(image: &MetadataImage) -> Vec<MetadataRecord> {
     let brokers = Vec::from_iter(image.brokers().filter(|broker| !image.is_drained(broker.id)));
-    let changes = POLICY_KEYS.iter().filter_map(|key| {
+    let changes = all_keys().filter_map(|key| {
         let declared = brokers.iter().map(|it| key.stored(image, ConfigScope::Broker(it.id)));
         declared.clone().flatten().next()?;
         let old = key.stored(image, ConfigScope::AllBrokers);
-        let held = declared.map(|value| value.or(old).unwrap_or(BUILT_IN).to_owned());
+        let has_say =
+            |value: &Option<_>| value.is_some() || key.choice != Choice::StrongestDeclared;
+        let held = declared.filter(has_say).map(|value| value.or(old).unwrap_or(BUILT_IN));
+        let is_in_force = |value| key.literal(value) == key.literal(old.unwrap_or(BUILT_IN));
+        if key.choice == Choice::Unanimous && held.clone().any(is_in_force) {
+            return None;
+        }
+        let held = held.map(str::to_owned);
         let new = held.reduce(|one, other| key.stronger(&one, &other))?;
         (old != Some(&new)).then(|| key.record(ConfigScope::AllBrokers, Some(&new)))
     });
@@ -142,9 +170,13 @@ impl PolicyKey {
         self.setting.strip_prefix("topic_defaults.")
     }
 
+    fn is_named(&self, name: &str) -> bool {
+        name.strip_prefix(PREFIX) == Some(self.setting)
+    }
+
     fn stored<'a>(&self, image: &'a MetadataImage, scope: ConfigScope) -> Option<&'a str> {
         let mut configs = image.configs(scope).iter();
-        let found = configs.find(|(name, _)| name.strip_prefix(PREFIX) == Some(self.setting));
+        let found = configs.find(|(name, _)| self.is_named(name));
         found.map(|(_, value)| value.as_str())
     }
 
@@ -174,11 +206,11 @@ impl PolicyKey {
             Strength::Larger => {
                 cmp::max_by_key(left, right, |text| text.parse().unwrap_or(u64::MAX)).to_owned()
             }
-            Strength::Common => {
-                let common = left.split(',').filter(|item| right.split(',').any(|it| it == *item));
-                common.collect::<Vec<_>>().join(",")
+            Strength::Common(separator) => {
+                let is_common = |item: &&str| right.split(separator).any(|other| other == *item);
+                Vec::from_iter(left.split(separator).filter(is_common)).join(separator)
             }
-            Strength::Disabled => if left == "false" { left } else { right }.to_owned(),
+            Strength::Flag(stronger) => if left == stronger { left } else { right }.to_owned(),
         };
         let is_built_in = strongest == self.built_in && [one, other].contains(&BUILT_IN);
         if is_built_in { BUILT_IN.into() } else { strongest }

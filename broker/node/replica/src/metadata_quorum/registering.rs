@@ -134,8 +134,8 @@ impl Registering {
                     setting = key.setting,
                     own,
                     in_force,
-                    "the cluster uses a value that keeps more data than this broker's; to apply \
-                     this broker's, set it on every broker"
+                    "the cluster uses a safer value than this broker's; to apply this broker's, \
+                     set it on every broker"
                 );
             }
         }

@@ -37,7 +37,9 @@ async fn run(context: &Context, query: SourceQuery) -> Result<Value, JobError> {
         SourceQuery::DivergentOffsets { topic } => {
             json!(open(context, &Queue::named(&topic), FIND)?.divergent_offsets())
         }
-        SourceQuery::AllowsWithoutAcl => context.config().acl.allow_without_rules.into(),
+        SourceQuery::AllowsWithoutAcl => {
+            context.image().allows_without_acls(&context.config().acl).into()
+        }
     })
 }
 

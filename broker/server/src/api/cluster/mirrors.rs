@@ -1,7 +1,9 @@
 //! The commands about mirrors in OperateCluster.
 
 use bytes::Bytes;
+use synod_node::controller::mirrors::fingerprint;
 use synod_node::controller::request::SecurityItem;
+use synod_node::security::Change;
 use synod_node::text::shown;
 use synod_wire::ErrorCode;
 use synod_wire::mirror::{MirrorCommand, MirrorOperation, MirrorStatus};
@@ -86,6 +88,12 @@ async fn operate(
     {
         return Err((ErrorCode::TOPIC_DELETION_DISABLED, Some(delete_topics::DISABLED.into())));
     }
+    if matches!(operation, MirrorOperation::Failover(_)) && has_ineffective_acls(context, &name) {
+        return Err(invalid(
+            "This cluster does not enforce the ACLs that the mirror has copied. Restart a broker \
+             with acl.super_users, or decline them with `synod mirror alter --skip-acls`.",
+        ));
+    }
     let (reply, outcome) = answer();
     if let Some(operator) = context.broker().mirrors().operator.get() {
         operator.operate(name, operation, reply);
@@ -94,6 +102,18 @@ async fn operate(
     }
     let outcome = outcome.await.map_err(|_| (ErrorCode::REQUEST_TIMED_OUT, None))?;
     outcome.map_err(|error| (of_admin_error(&error), Some(error.message.into())))
+}
+
+/// A failover does not ask the source, so the copied ACLs are the only sign that it enforced them.
+fn has_ineffective_acls(context: &Context, name: &str) -> bool {
+    if context.enforces_acls() {
+        return false;
+    }
+    let image = context.image();
+    let mirror = image.mirrors().iter().find(|it| it.name == name && !it.settings.skip_acls);
+    let acls = image.security().acls.iter();
+    let mut fingerprints = acls.map(|acl| fingerprint(&Change::AclAdded(acl.clone())));
+    mirror.is_some_and(|mirror| fingerprints.any(|acl| mirror.copied.contains(&acl)))
 }
 
 /// Imports all users or none.

@@ -97,7 +97,7 @@ pub(crate) async fn delete(
 }
 
 fn check(context: &Context) -> Result<(), Refusal> {
-    if !context.config().acl.enabled {
+    if !context.enforces_acls() {
         // Kafka's words.
         return Err((ErrorCode::SECURITY_DISABLED, Some("No Authorizer is configured.".into())));
     }

@@ -111,6 +111,9 @@ pub(super) async fn examine(
             match page.status {
                 200 => note("state", Status::Ok, "ready".into()),
                 401 => note("state", Status::Unknown, NEEDS_TOKEN.into()),
+                _ if page.body.is_empty() => {
+                    note("state", Status::Problem, format!("not ready; {NEEDS_TOKEN} to see why"));
+                }
                 _ => note("state", Status::Problem, page.body.trim().to_owned()),
             }
             let (status, detail) = clock(page.skew_ms);
@@ -122,7 +125,9 @@ pub(super) async fn examine(
         }
     }
     if let Ok(page) = http.get(&http_address, "/").await {
-        if let Some(limit) = open_files(&page.body) {
+        if page.status == 401 {
+            note("files", Status::Unknown, NEEDS_TOKEN.into());
+        } else if let Some(limit) = open_files(&page.body) {
             let status = if limit < FEW_OPEN_FILES { Status::Warning } else { Status::Ok };
             note(
                 "files",
