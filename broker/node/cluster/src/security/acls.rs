@@ -57,7 +57,13 @@ impl Decision<'_> {
 impl Acls {
     /// A rule that denies wins over all that allow.
     pub fn decide(&self, access: &Access<'_>, name: &str) -> Decision<'_> {
-        self.decide_pattern(access, PatternType::Literal, name)
+        self.decide_pattern(access, PatternType::Literal, name, |_| true)
+    }
+
+    /// As [`Acls::decide`], but a wildcard or a shorter prefix can only deny.
+    pub fn decide_by_name(&self, access: &Access<'_>, name: &str) -> Decision<'_> {
+        let counts = |acl: &Acl| acl.permission == Permission::Deny || acl.name == name;
+        self.decide_pattern(access, PatternType::Literal, name, counts)
     }
 
     /// Whether the access is allowed to any resource of its kind.
@@ -65,7 +71,7 @@ impl Acls {
         let of_kind = self.0.iter().filter(|((kind, _), _)| *kind == access.resource_type);
         let rules = of_kind.flat_map(|(_, names)| names.values()).flat_map(|it| access.rules(it));
         let mut decisions =
-            rules.map(|acl| self.decide_pattern(access, acl.pattern_type, &acl.name));
+            rules.map(|acl| self.decide_pattern(access, acl.pattern_type, &acl.name, |_| true));
         decisions.find(|it| it.allows(false)).unwrap_or_else(|| self.decide(access, WILDCARD))
     }
 
@@ -75,6 +81,7 @@ impl Acls {
         access: &Access<'_>,
         pattern: PatternType,
         name: &str,
+        counts: impl Fn(&Acl) -> bool,
     ) -> Decision<'_> {
         let names = |pattern| self.0.get(&(access.resource_type, pattern));
         let literals = [(pattern == PatternType::Literal).then_some(name), Some(WILDCARD)];
@@ -85,7 +92,7 @@ impl Acls {
             if decision == Decision::NoRules {
                 decision = Decision::NotAllowed;
             }
-            for acl in access.rules(rules) {
+            for acl in access.rules(rules).filter(|acl| counts(acl)) {
                 decision = Decision::Rule(acl);
                 if acl.permission == Permission::Deny {
                     return decision;

@@ -4,6 +4,7 @@ use synod_wire::security::ResourceType::{Group, Topic, TransactionalId};
 use synod_wire::security::{Operation, Permission};
 
 use super::MetadataImage;
+use crate::metadata::KV_TOPIC;
 use crate::metadata::queue::QueueImage;
 use crate::security::{Access, Decision};
 
@@ -12,6 +13,12 @@ impl MetadataImage {
     /// helper of a queue, one that allows it on the queue applies.
     #[must_use]
     pub fn decide_access(&self, access: &Access<'_>, name: &str) -> Decision<'_> {
+        // The KV store holds secrets, which a grant for all topics is not meant to include.
+        let only_describes =
+            matches!(access.operation, Operation::Describe | Operation::DescribeConfigs);
+        if access.resource_type == Topic && name == KV_TOPIC && !only_describes {
+            return self.security().acls.decide_by_name(access, name);
+        }
         match self.security().acls.decide(access, name) {
             own @ Decision::Rule(_) => own,
             own => self.decide_by_queue(access, name).unwrap_or(own),
