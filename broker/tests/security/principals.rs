@@ -26,7 +26,6 @@ async fn denial_for_a_misspelled_group_is_never_accepted_silently() {
     for (typed, warns) in [
         ("groups:interns", true),
         ("Role:interns", true),
-        ("Group: interns", true),
         ("Group:*", true),
         ("group:interns", false),
         ("system:serviceaccount:shop", false),
@@ -35,6 +34,8 @@ async fn denial_for_a_misspelled_group_is_never_accepted_silently() {
         assert!(output.status.success(), "{output:?}");
         assert_eq!(String::from_utf8_lossy(&output.stderr).contains("warning"), warns, "{typed}");
     }
+    let spaced = ["acl", "deny", "Group: interns", "--operation=alter", "--cluster"];
+    assert!(refused(&broker, &spaced).1.contains("ends with a space"));
     let admin = Admin::new(Cluster::connect(ClientConfig::new([broker.kafka()])).await.unwrap());
     let acls = admin.acls().await.unwrap();
     let stored = acls.into_iter().find(|it| it.principal == "Group:interns").unwrap();

@@ -23,9 +23,9 @@ pub(crate) fn to_store(typed: &str) -> String {
 
 /// Warns if the group of a new ACL is unlikely to match a client.
 pub(crate) fn check_group(name: &str) {
-    if name.contains('*') || name.trim() != name {
+    if name.contains('*') {
         complain(&format!(
-            "warning: 'Group:{name}' may match no client: spaces and * are part of a group's name"
+            "warning: 'Group:{name}' may match no client: * is part of a group's name"
         ));
     }
 }

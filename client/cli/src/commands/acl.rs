@@ -141,6 +141,7 @@ impl AddArgs {
     pub(crate) fn rules(&self, permission: Permission) -> Result<Vec<Acl>, String> {
         let principal =
             self.named.principal.as_ref().ok_or("specify the principal that the ACLs apply to")?;
+        check_spaces(principal.split_once(':').map_or(principal, |(_, name)| name))?;
         if let Some(group) = principal.strip_prefix("Group:") {
             principal::check_group(group);
         }
@@ -148,6 +149,7 @@ impl AddArgs {
         let principal = user.map_or_else(|| principal.clone(), |name| format!("User:{name}"));
         let mut rules = Vec::new();
         for (resource_type, pattern_type, name) in self.named.resources() {
+            check_spaces(name)?;
             // Such a rule would be taken, and never fit anything.
             if name.ends_with('*') && (name != "*" || self.named.prefixed) {
                 return Err(format!("'{name}': use '*' alone, or a prefix with --prefixed"));
@@ -257,6 +259,14 @@ impl Named {
         let host = parse_host(&rule.host).unwrap_or_default();
         let is_whom = is(&self.principal, &rule.principal, "User:*") && is(&self.host, &host, "*");
         is_resource && is_operation && is_whom
+    }
+}
+
+/// A pasted space is hard to see, and makes an ACL match nothing.
+fn check_spaces(name: &str) -> Result<(), String> {
+    match name == name.trim() {
+        true => Ok(()),
+        false => Err(format!("{name:?} begins or ends with a space; remove it")),
     }
 }
 

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use synod_node::controller::request::SecurityItem;
+use synod_node::controller::validate_topic_name;
 use synod_node::security::{AclFilter, Change, PatternFilter};
 use synod_wire::messages::create_acls::{
     AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse,
@@ -126,6 +127,14 @@ fn acl_of(creation: &AclCreation) -> Result<Acl, Refusal> {
     };
     if acl.resource_type == ResourceType::Cluster && acl.name != CLUSTER_NAME {
         return Err(invalid(format!("The name of the cluster resource must be {CLUSTER_NAME}.")));
+    }
+    if acl.resource_type == ResourceType::Topic && acl.name != "*" {
+        // The prefixes "." and ".." are no names themselves.
+        let is_dots =
+            acl.pattern_type == PatternType::Prefixed && [".", ".."].contains(&&*acl.name);
+        if let Some(error) = validate_topic_name(&acl.name).err().filter(|_| !is_dots) {
+            return Err(invalid(format!("This ACL would match no topic. {}", error.message)));
+        }
     }
     let Some((kind, _)) = acl.principal.split_once(':') else {
         return Err(invalid("A principal must have the form User:NAME."));
