@@ -4,7 +4,7 @@
 mod admin_tests;
 mod api_versions;
 mod cluster;
-mod configs;
+pub(crate) mod configs;
 mod deletion_log;
 mod error_codes;
 pub(crate) mod groups;

@@ -19,6 +19,7 @@ use tokio::sync::oneshot;
 use super::appender::record_of;
 use super::ids::{JOB_ID, id_at, random, uuid};
 use super::session::Session;
+use crate::api::configs::copy_permissions::check_targets;
 use crate::api::queues::definitions::submit;
 use crate::api::queues::leader::unavailable;
 use crate::api::queues::target::{SEND, partitions};
@@ -33,6 +34,7 @@ impl Session {
         jobs: Vec<NewJob>,
     ) -> Result<Each<Sent>, JobError> {
         let topic = self.open(queue, SEND).await?;
+        check_targets(&self.context, &topic.name).map_err(JobError::Denied)?;
         let broker = &self.shared.broker;
         self.wait_for_quota(QuotaKey::ProducerByteRate).await?;
         let queue = &Queue { group: queue.group.clone(), topic: topic.name.to_string() };

@@ -61,6 +61,23 @@ pub(crate) fn check_schedule(
     context.with_rights(&[(Write, Topic)]).check(Topic, target)
 }
 
+/// Checks that the client may write wherever the records of `topic` are delivered. The permissions
+/// of the user who set the target may have changed, and are not those of every producer.
+pub(crate) fn check_targets(context: &Context, topic: &str) -> Result<(), ErrorCode> {
+    if !context.is_checked() {
+        return Ok(());
+    }
+    let image = context.image();
+    let target_of = |name: &&str| {
+        let target = image.topic(name)?.configs.get(TARGET)?;
+        Some(target.as_str()).filter(|target| !target.is_empty())
+    };
+    let writing = context.with_rights(&[(Write, Topic)]);
+    // The controller rejects loops, but restored and copied settings do not pass it.
+    let chain = std::iter::successors(target_of(&topic), target_of);
+    chain.take(image.partition_count()).try_for_each(|target| writing.check(Topic, target))
+}
+
 async fn check_dead_letters(
     context: &Context,
     group: &str,

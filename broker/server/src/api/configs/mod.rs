@@ -2,6 +2,6 @@
 
 pub(super) mod alter_configs;
 pub(super) mod config_entries;
-pub(super) mod copy_permissions;
+pub(crate) mod copy_permissions;
 pub(super) mod describe_configs;
 pub(super) mod list_config_resources;

@@ -36,6 +36,7 @@ use super::current_leaders::CurrentLeaders;
 use super::lookup::Lookup;
 use super::schema_validation;
 use super::succession::taken_over;
+use crate::api::configs::copy_permissions::check_targets;
 use crate::api::{Answer, ApiError, Call, Pending};
 use crate::clock;
 use crate::context::Rights;
@@ -242,6 +243,9 @@ async fn check(
     }
     view.metrics().produce_requests.add(1);
     let config = Arc::clone(&view.config());
+    if config.schedule_target.is_some() {
+        check_targets(&call.context, topic).map_err(|code| (code.into(), -1))?;
+    }
     let checked = look_at(partition, &config, topic, call.header.api_version).await;
     let (batch, log_append_time, records) = checked.map_err(|refusal| {
         let tells = refusal.tells_start;
