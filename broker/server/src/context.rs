@@ -49,6 +49,7 @@ struct Connection {
     muted_until: Mutex<Option<Instant>>,
     grants: Mutex<rights::Grants>,
     groups: arc_swap::ArcSwap<Vec<String>>,
+    has_password: AtomicBool,
     had_unhosted_batch: AtomicBool,
     misdirected_until: Mutex<Option<Instant>>,
     awaited_offsets: Mutex<Option<AwaitedOffsets>>,
@@ -77,6 +78,7 @@ impl Context {
             muted_until: Mutex::default(),
             grants: Mutex::default(),
             groups: Default::default(),
+            has_password: AtomicBool::default(),
             had_unhosted_batch: AtomicBool::default(),
             misdirected_until: Mutex::default(),
             awaited_offsets: Mutex::default(),
@@ -96,6 +98,19 @@ impl Context {
     pub(crate) fn note_user(&self, user: &str) -> bool {
         self.connection.client.principal.get_or_init(|| format!("{USER}{user}"))[USER.len()..]
             == *user
+    }
+
+    /// Notes that the client has authenticated as one of the cluster's own users.
+    pub(crate) fn note_password(&self) {
+        self.connection.has_password.store(true, Ordering::Relaxed);
+    }
+
+    /// Waits until the authenticated user is deleted. Those of tokens and certificates never are.
+    pub(crate) async fn user_deleted(&self) {
+        match self.connection.has_password.load(Ordering::Relaxed) {
+            true => self.broker().image_reader().user_deleted(self.user()).await,
+            false => std::future::pending().await,
+        }
     }
 
     /// `User:alice`; empty before that is known.

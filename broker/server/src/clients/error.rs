@@ -27,6 +27,8 @@ pub(super) enum ConnectionError {
          when it has reconnected, and no action is needed"
     )]
     OffsetsMissing,
+    #[error("closed the connection of a deleted user")]
+    UserDeleted,
     /// The first field is the name of the mechanism.
     #[error("authentication failed")]
     Login(&'static str, Failure),
@@ -48,6 +50,10 @@ impl ConnectionError {
                     (field(user), field(reason), context.listener_name());
                 let host = peer.ip();
                 return tracing::info!(target: AUDIT, user, %host, listener, mechanism, reason, "{self}");
+            }
+            Self::UserDeleted => {
+                let principal = field(context.principal());
+                return tracing::info!(target: AUDIT, principal, host = %peer.ip(), "{self}");
             }
             Self::Frame(Idle(_)) => (&counters.idle_closed, false),
             Self::Dismissed(Dismissed::Late) => (&counters.stalled_closed, false),

@@ -122,6 +122,9 @@ impl Login<'_> {
                     if self.is_same(mechanism, &user) =>
                 {
                     self.context.set_groups(groups);
+                    if mechanism != Mechanism::OAuthBearer {
+                        self.context.note_password();
+                    }
                     let longest = Some(self.listener.config.sasl.session_lifetime);
                     let lifetime =
                         lifetime.into_iter().chain(longest.filter(|it| !it.is_zero())).min();

@@ -16,6 +16,9 @@ use crate::context::Context;
 /// Longest delay that the connection rate quota imposes. A connection that needs more is closed.
 const CONNECTION_WAIT: Duration = Duration::from_secs(1);
 
+/// How long a deleted user's connection stays open, for the response to its own deletion.
+const LAST_RESPONSE_WAIT: Duration = Duration::from_millis(500);
+
 /// Serves a connection until the client closes it, violates the protocol, or the broker stops.
 pub(crate) async fn serve(accepted: Accepted, broker: Arc<Broker>) {
     let Accepted { socket, context, registration: _listed, listener, slot: _slot } = accepted;
@@ -29,7 +32,15 @@ pub(crate) async fn serve(accepted: Accepted, broker: Arc<Broker>) {
             Protocol::Plaintext => open.await?,
             _ => broker.unauthenticated().meet(peer.ip(), open).await??,
         };
-        connection.run().await
+        let revoked = async {
+            context.user_deleted().await;
+            tokio::time::sleep(LAST_RESPONSE_WAIT).await;
+        };
+        tokio::select! {
+            biased;
+            ended = connection.run() => ended,
+            () = revoked => Err(ConnectionError::UserDeleted),
+        }
     };
     match served.await {
         Ok(()) => tracing::debug!(%peer, "client connection closed"),

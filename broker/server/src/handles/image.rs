@@ -12,6 +12,7 @@ use synod_node::metadata::MetadataImage;
 pub struct ImagePublisher {
     current: Arc<ArcSwap<MetadataImage>>,
     changed: watch::Sender<u64>,
+    users_changed: watch::Sender<()>,
 }
 
 /// Reads the published image; cheap to clone, never blocks.
@@ -19,6 +20,7 @@ pub struct ImagePublisher {
 pub struct ImageReader {
     current: Arc<ArcSwap<MetadataImage>>,
     changed: watch::Receiver<u64>,
+    users_changed: watch::Receiver<()>,
 }
 
 impl ImagePublisher {
@@ -27,16 +29,22 @@ impl ImagePublisher {
     pub fn new(image: MetadataImage) -> (Self, ImageReader) {
         let (sender, receiver) = watch::channel(image.end());
         let current = Arc::new(ArcSwap::from_pointee(image));
-        let publisher = Self { current: Arc::clone(&current), changed: sender };
-        (publisher, ImageReader { current, changed: receiver })
+        let (users_changed, of_users) = watch::channel(());
+        let publisher = Self { current: Arc::clone(&current), changed: sender, users_changed };
+        (publisher, ImageReader { current, changed: receiver, users_changed: of_users })
     }
 
     /// Replaces the image and wakes whoever waits for a change.
     pub fn publish(&self, image: MetadataImage) {
         let end = image.end();
         assert!(end >= self.current.load().end(), "the published image never goes back");
+        let has_same_users =
+            Arc::ptr_eq(&image.security().users, &self.current.load().security().users);
         self.current.store(Arc::new(image));
         self.changed.send_replace(end);
+        if !has_same_users {
+            self.users_changed.send_replace(());
+        }
     }
 }
 
@@ -50,6 +58,15 @@ impl ImageReader {
     /// A short look at the image, which writes to no memory that threads share.
     pub(crate) fn look<T>(&self, look: impl FnOnce(&MetadataImage) -> T) -> T {
         look(&self.current.load())
+    }
+
+    /// Waits until this user has no password. Other changes of the metadata do not wake it.
+    pub(crate) async fn user_deleted(&self, user: &str) {
+        let mut changed = self.users_changed.clone();
+        let is_deleted = |(): &()| self.look(|image| !image.security().users.contains_key(user));
+        if changed.wait_for(is_deleted).await.is_err() {
+            std::future::pending().await
+        }
     }
 
     /// Waits for an image newer than the last one this reader waited for.
