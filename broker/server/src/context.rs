@@ -23,7 +23,7 @@ use crate::handles::disconnect::HangUp;
 use crate::limits::CARRY_OUT_TIMEOUT;
 use crate::net::plain;
 use crate::open_connections::Client;
-use crate::security::Listener;
+use crate::security::{Listener, verify_caller};
 
 /// What stands before a user's name in a principal.
 const USER: &str = "User:";
@@ -49,6 +49,8 @@ struct Connection {
     muted_until: Mutex<Option<Instant>>,
     grants: Mutex<rights::Grants>,
     groups: arc_swap::ArcSwap<Vec<String>>,
+    /// The address for which a console uses this connection.
+    caller: OnceLock<SocketAddr>,
     has_password: AtomicBool,
     had_unhosted_batch: AtomicBool,
     misdirected_until: Mutex<Option<Instant>>,
@@ -78,6 +80,7 @@ impl Context {
             muted_until: Mutex::default(),
             grants: Mutex::default(),
             groups: Default::default(),
+            caller: OnceLock::new(),
             has_password: AtomicBool::default(),
             had_unhosted_batch: AtomicBool::default(),
             misdirected_until: Mutex::default(),
@@ -134,9 +137,15 @@ impl Context {
         &self.connection.client
     }
 
-    /// Where the client connects from.
+    /// Where the client connects from, or the caller of a console does.
     pub(crate) fn peer(&self) -> SocketAddr {
-        self.connection.client.peer
+        *self.connection.caller.get().unwrap_or(&self.connection.client.peer)
+    }
+
+    /// Notes the caller that a console names. False if the signature is wrong.
+    pub(crate) fn note_caller(&self, signed: &str) -> bool {
+        let Some(address) = verify_caller(self.image().security(), signed) else { return false };
+        self.connection.caller.get_or_init(|| (address, 0).into()).ip() == address
     }
 
     /// Tells this connection from others to this broker: later ones have greater numbers.

@@ -48,4 +48,4 @@ pub use peers::{Dialer, dialer_of};
 pub use random::{random_id, random_topic_id};
 pub use run::{MirrorHost, Program, Recovery, Repair, RepairPlan, ServeError, inspect_store, run};
 pub use security::audit::AUDIT;
-pub use security::{has_groups, token_user};
+pub use security::{has_groups, sign_caller, token_user};

@@ -4,6 +4,7 @@ mod tokens;
 
 use std::hash::{DefaultHasher, Hasher};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use http_body_util::BodyExt;
@@ -32,6 +33,11 @@ pub(crate) fn make(
     is_cut_off: http::IsCutOff,
 ) -> Result<http::Console, String> {
     let mut settings = settings(config, addresses)?;
+    let image = Arc::new(image);
+    let sign_caller = {
+        let image = image.clone();
+        Arc::new(move |address| synod_server::sign_caller(image().security(), address))
+    };
     settings.password_versions = PasswordVersions::new(move |user| {
         let mut hasher = DefaultHasher::new();
         if let Some(credentials) = image().security().users.get(user) {
@@ -39,7 +45,8 @@ pub(crate) fn make(
         }
         hasher.finish()
     });
-    let console = Console::new(settings.with_jobs(jobs).with_majority_check(is_cut_off));
+    let settings = settings.with_jobs(jobs).with_signed_callers(sign_caller);
+    let console = Console::new(settings.with_majority_check(is_cut_off));
     Ok(Box::new(move |request, peer| {
         let console = console.clone();
         Box::pin(async move { console.respond(request, peer).await.map(BodyExt::boxed_unsync) })
@@ -87,6 +94,8 @@ fn settings(config: &Config, addresses: &[SocketAddr]) -> Result<Settings, Strin
     let client = |name: &str| name.trim().parse().ok().or_else(gateway);
     settings.anonymous_clients =
         own.anonymous_clients.as_ref().map(|it| it.split(',').filter_map(client).collect());
+    let proxies = own.proxies.iter().flat_map(|list| list.split(','));
+    settings.proxies = proxies.filter_map(|address| address.trim().parse().ok()).collect();
     settings.read_only = own.read_only;
     if let Some(url) = &own.registry_url {
         let url = Registry::url_with_password(url, own.registry_password_file.as_deref())

@@ -25,6 +25,7 @@ fn client(broker: &Broker, id: &str, count: usize) -> (Connection, [usize; 2]) {
     let request = ApiVersionsRequest {
         client_software_name: "probe".into(),
         client_software_version: "1.2".into(),
+        ..Default::default()
     };
     let bytes =
         encode_request(1, Some(&id.into()), 3, &request).expect("valid").segments().concat();

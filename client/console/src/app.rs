@@ -57,7 +57,7 @@ pub(crate) struct App {
 impl App {
     pub(crate) fn new(settings: Settings) -> Self {
         Self {
-            sessions: Sessions::new(&settings),
+            sessions: Sessions::default(),
             registry: settings.registry_url.as_deref().map(|url| Registry::new(url).map(Arc::new)),
             settings,
             notices: Notices::default(),
@@ -104,6 +104,7 @@ impl App {
         if !is_asset {
             guard::check_host(head, &self.settings)?;
             guard::check_origin(head)?;
+            *peer = guard::caller(head, *peer, &self.settings)?;
             guard::check_peer(*peer, &self.settings)?;
         }
         *query = Params::parse(head.uri.query().unwrap_or_default().as_bytes())?;
@@ -253,7 +254,7 @@ fn report(problem: &Problem, request: &Request) -> Response {
 }
 
 /// Ends a stream with an error once its user is no longer authenticated. The user's connections to
-/// the brokers would stay open, as those of any Kafka client do.
+/// the brokers would survive a new password, as those of any Kafka client do.
 fn until_revoked(
     chunks: LocalBoxStream<'static, Bytes>,
     request: Request,

@@ -1,6 +1,6 @@
 //! Checks that keep other web sites from using the console through a user's browser.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
@@ -60,6 +60,23 @@ pub(crate) fn check_origin(head: &Parts) -> Result<(), Problem> {
     }
 }
 
+/// The address of the caller. Each proxy appends the one that it sees, so everything before the
+/// last address that is not a proxy's may be forged.
+pub(crate) fn caller(head: &Parts, peer: IpAddr, settings: &Settings) -> Result<IpAddr, Problem> {
+    let headers = head.headers.get_all("x-forwarded-for").into_iter();
+    let mut forwarded = headers.flat_map(|value| value.to_str().unwrap_or("?").split(','));
+    let mut caller = peer.to_canonical();
+    while settings.proxies.contains(&caller)
+        && let Some(text) = forwarded.next_back().map(str::trim)
+    {
+        let address = text.parse().or_else(|_| text.parse().map(|it: SocketAddr| it.ip()));
+        let address: IpAddr =
+            address.map_err(|_| Problem::bad_request("X-Forwarded-For has an invalid address"))?;
+        caller = address.to_canonical();
+    }
+    Ok(caller)
+}
+
 pub(crate) fn check_peer(peer: IpAddr, settings: &Settings) -> Result<(), Problem> {
     let peer = peer.to_canonical();
     let is_listed = settings.anonymous_clients.as_ref().is_none_or(|it| it.contains(&peer));
@@ -97,6 +114,22 @@ mod tests {
             assert!(!passes(host), "{host}");
         }
         assert!(check_host(&head("GET", &[]), &settings).is_err());
+    }
+
+    #[test]
+    fn only_a_listed_proxy_can_name_the_caller() {
+        let mut settings = Settings::new(ClientConfig::new(["broker.test:1"]));
+        settings.proxies = vec![[10, 0, 0, 1].into(), [10, 0, 0, 2].into()];
+        for (peer, forwarded, expected) in [
+            ("192.0.2.9", "192.0.2.1", Some("192.0.2.9")),
+            ("10.0.0.1", "192.0.2.1", Some("192.0.2.1")),
+            ("::ffff:10.0.0.1", "forged, 192.0.2.1:4711, 10.0.0.2", Some("192.0.2.1")),
+            ("10.0.0.1", "192.0.2.1, unknown", None),
+        ] {
+            let head = head("GET", &[("x-forwarded-for", forwarded)]);
+            let found = caller(&head, peer.parse().unwrap(), &settings).ok();
+            assert_eq!(found.map(|address| address.to_string()).as_deref(), expected);
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The console's settings.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use synod_client::ClientConfig;
@@ -20,7 +21,9 @@ pub struct Settings {
     /// The SASL mechanisms that a user's password is tried with.
     pub mechanisms: Vec<Mechanism>,
     /// If set, a console without a login serves only these addresses and loopback.
-    pub anonymous_clients: Option<Vec<std::net::IpAddr>>,
+    pub anonymous_clients: Option<Vec<IpAddr>>,
+    /// Reverse proxies, whose `X-Forwarded-For` header names the caller.
+    pub proxies: Vec<IpAddr>,
     /// Whether to reject every request that changes something.
     pub read_only: bool,
     /// Names that the `Host` header may have, besides IP addresses and `localhost`.
@@ -34,9 +37,13 @@ pub struct Settings {
     #[doc(hidden)]
     pub tokens: Option<Tokens>,
     pub(crate) is_cut_off: Hook<Arc<dyn Fn() -> bool + Send + Sync>>,
+    pub(crate) sign_caller: Hook<SignCaller>,
     /// The broker's own way to its queues. On a Kafka connection, a long poll would block others.
     pub(crate) jobs: Option<Hook<JobsOf>>,
 }
+
+/// Signs a caller's address, so that the brokers authorize that instead of the console's.
+type SignCaller = Arc<dyn Fn(IpAddr) -> Option<String> + Send + Sync>;
 
 /// A function of the broker.
 #[derive(Clone)]
@@ -76,6 +83,8 @@ impl Settings {
             client,
             mechanisms: Vec::new(),
             anonymous_clients: None,
+            proxies: Vec::new(),
+            sign_caller: Hook(Arc::new(|_| None)),
             read_only: false,
             hosts: Vec::new(),
             registry_url: None,
@@ -97,6 +106,17 @@ impl Settings {
     #[doc(hidden)]
     pub fn with_majority_check(self, is_cut_off: Arc<dyn Fn() -> bool + Send + Sync>) -> Self {
         Self { is_cut_off: Hook(is_cut_off), ..self }
+    }
+
+    /// Makes ACLs with a host apply to the caller's address.
+    #[doc(hidden)]
+    pub fn with_signed_callers(self, sign_caller: SignCaller) -> Self {
+        Self { sign_caller: Hook(sign_caller), ..self }
+    }
+
+    /// The signed address of a caller; `None` while no ACL can depend on it.
+    pub(crate) fn caller(&self, address: IpAddr) -> Option<Box<str>> {
+        (self.sign_caller.0)(address).map(Into::into)
     }
 
     pub(crate) fn needs_login(&self) -> bool {

@@ -32,6 +32,9 @@ pub struct ClientConfig {
     pub tls: Option<Tls>,
     #[doc(hidden)]
     pub sasl: Option<Sasl>,
+    /// The signed address for which a broker's console acts.
+    #[doc(hidden)]
+    pub caller: Option<Box<str>>,
 }
 
 // `Tls` and `Sasl` hold trait objects, but nothing that a panic could leave half changed.
@@ -56,6 +59,7 @@ impl ClientConfig {
             max_response_size: 100 << 20,
             tls: None,
             sasl: None,
+            caller: None,
         }
     }
 

@@ -14,6 +14,10 @@ pub const MATCH: i8 = 2;
 /// The name of the one resource of the type [`ResourceType::Cluster`].
 pub const CLUSTER_NAME: &str = "kafka-cluster";
 
+/// The header in which the console names its caller to the KV port, as it does in ApiVersions.
+#[doc(hidden)]
+pub const CALLER_HEADER: &str = "synod-caller";
+
 /// The principal that replaces the groups of a token which does not list them. Every ACL that
 /// denies a group applies to it. It has no type, so no ACL can allow it anything.
 #[doc(hidden)]

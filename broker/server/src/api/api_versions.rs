@@ -41,7 +41,8 @@ pub(super) async fn handle(
 ) -> ApiVersionsResponse {
     let named = is_software_text(&request.client_software_name)
         && is_software_text(&request.client_software_version);
-    if header.api_version >= SOFTWARE_FROM && !named {
+    let is_forged = !request.synod.is_empty() && !context.note_caller(&request.synod);
+    if header.api_version >= SOFTWARE_FROM && !named || is_forged {
         return ApiVersionsResponse {
             error_code: ErrorCode::INVALID_REQUEST,
             ..Default::default()

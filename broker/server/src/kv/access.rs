@@ -8,6 +8,7 @@ use hyper::header::AUTHORIZATION;
 use synod_etcd::Error;
 use synod_etcd::messages::{AuthenticateRequest, AuthenticateResponse};
 use synod_node::kv::KV_TOPIC;
+use synod_wire::security::CALLER_HEADER;
 use synod_wire::security::Operation::{AlterConfigs, Read, Write};
 use synod_wire::security::ResourceType::Topic;
 use tokio::time::{Instant, sleep_until};
@@ -29,6 +30,8 @@ pub(super) const SET_QUOTAS: Rights = &[(AlterConfigs, Topic)];
 pub(super) struct Caller {
     pub(super) client: Arc<Client>,
     token: Option<Arc<str>>,
+    /// The signed address for which a console has sent it.
+    acts_for: Option<Arc<str>>,
     /// When the request arrived. As in etcd, a stream outlives the token that opened it.
     arrived_ms: i64,
 }
@@ -38,7 +41,8 @@ impl Caller {
         let token = headers.get("token").or_else(|| headers.get(AUTHORIZATION));
         let token =
             token.and_then(|it| Some(it.to_str().ok()?.trim_start_matches("Bearer ").into()));
-        Caller { client, token, arrived_ms: unix_time_ms() }
+        let acts_for = headers.get(CALLER_HEADER).map(|it| it.to_str().unwrap_or_default().into());
+        Caller { client, token, acts_for, arrived_ms: unix_time_ms() }
     }
 
     /// Goes by the users and rules of now.
@@ -59,6 +63,9 @@ impl Caller {
         }
         let context = Context::new(port.broker.clone(), Some(port.listener.clone()), *local, *peer);
         context.note_user(user);
+        if self.acts_for.as_ref().is_some_and(|signed| !context.note_caller(signed)) {
+            return Err(Error::PERMISSION_DENIED);
+        }
         context.with_rights(rights).check(Topic, KV_TOPIC).or(Err(Error::PERMISSION_DENIED))
     }
 }

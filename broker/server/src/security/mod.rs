@@ -1,6 +1,7 @@
 //! Authentication of clients and brokers: certificates, passwords and tokens.
 
 pub(crate) mod audit;
+mod callers;
 mod certificate;
 mod claims;
 mod der;
@@ -24,6 +25,8 @@ use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
 use synod_node::config::{ClientAuth, Config, ListenerConfig, TlsConfig};
 
+pub use self::callers::sign_caller;
+pub(crate) use self::callers::verify_caller;
 pub use self::claims::{has_groups, token_user};
 use self::jwks::Jwks;
 pub(crate) use self::peers::{PeerSecurity, TLS_HANDSHAKE, dialer_in};

@@ -148,6 +148,10 @@ pub(super) static SETTINGS: &[Setting] = &[
     ),
     setting!(console.read_only, "Whether the console and the API reject every change."),
     setting!(console.hosts, "More host names for the console and the API, separated by commas."),
+    setting!(
+        console.proxies,
+        "IP addresses of reverse proxies, whose X-Forwarded-For header names the caller."
+    ),
     setting!(console.listener, "Listener that the console uses. Unset: the first with passwords."),
     setting!(console.ca_file, "PEM file with the CAs that the console trusts. Unset: tls.ca_file."),
     setting!(

@@ -44,7 +44,7 @@ pub(crate) struct Client {
     /// The version from before the password was checked.
     password_version: Option<u64>,
     /// When the token or the browser's session ends. Basic authentication has no end.
-    ends: Cell<Option<Instant>>,
+    ends: Rc<Cell<Option<Instant>>>,
     /// By [`Purpose`].
     clusters: [Mutex<Option<Cluster>>; 3],
     /// Shared, because each producer opens connections and leaves state on the brokers.
@@ -76,6 +76,23 @@ impl Client {
         let client = Self::new(Some(user), settings.client.clone().sasl(sasl), None);
         client.end_within(tokens::time_left(&claims).ok_or("the token has expired")?);
         Ok(client)
+    }
+
+    /// The same session with the connections of this caller. An end applies to both.
+    pub(super) fn for_caller(self: &Rc<Self>, caller: Option<Box<str>>) -> Rc<Self> {
+        if caller == self.config.caller {
+            return self.clone();
+        }
+        let mut config = self.config.clone();
+        config.caller = caller;
+        Rc::new(Self {
+            user: self.user.clone(),
+            config,
+            password_version: self.password_version,
+            ends: self.ends.clone(),
+            clusters: Default::default(),
+            producer: RefCell::default(),
+        })
     }
 
     pub(super) fn end_within(&self, time: Duration) {

@@ -40,7 +40,6 @@ impl Credentials {
         Some(Self::Password { user: user.into(), password: password.into() })
     }
 
-    /// The result is logged here, because the audit log has only the broker's own address.
     pub(super) async fn authenticate(
         &self,
         attempts: &Attempts,
@@ -58,13 +57,13 @@ impl Credentials {
         };
         let user = candidates.first().and_then(|it| it.user.as_ref()).map_or("", |it| &it.name);
         let attempt = attempts.begin(peer).await;
-        for client in &candidates {
+        for client in candidates.iter().map(|client| client.for_caller(settings.caller(peer))) {
             match client.cluster().await {
                 Ok(_) => {
                     let user = client.user.as_ref().map_or("", |it| &it.name);
                     tracing::info!(?user, %peer, "a user authenticated to the console");
                     attempt.succeed();
-                    return Ok(client.clone());
+                    return Ok(client);
                 }
                 Err(Error::Authentication { .. } | Error::Config(_)) => {}
                 Err(error) => return Err(error.into()),

@@ -37,7 +37,10 @@ const REFRESH_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Key {
     Cookie(String),
-    Header(Credentials),
+    /// With the signed caller, since programs on many hosts may use the same credentials.
+    Header(Credentials, Option<Box<str>>),
+    /// A caller of a console without a login.
+    Anonymous(Option<Box<str>>),
 }
 
 #[derive(Clone)]
@@ -53,20 +56,13 @@ struct Refresh {
     last_failure: Option<(Instant, Problem)>,
 }
 
+#[derive(Default)]
 pub(crate) struct Sessions {
-    /// The client of all requests, if the console has no login.
-    anonymous: Option<Rc<Client>>,
     open: RefCell<HashMap<Key, Session>>,
     attempts: Attempts,
 }
 
 impl Sessions {
-    pub(crate) fn new(settings: &Settings) -> Self {
-        let anonymous =
-            (!settings.needs_login()).then(|| Client::new(None, settings.client.clone(), None));
-        Self { anonymous, open: RefCell::default(), attempts: Attempts::default() }
-    }
-
     /// The client of the request's user, or `None` if the request does not identify one.
     pub(crate) async fn identify(
         &self,
@@ -74,20 +70,25 @@ impl Sessions {
         peer: IpAddr,
         settings: &Settings,
     ) -> Result<Option<Rc<Client>>, Problem> {
-        if self.anonymous.is_some() {
-            return Ok(self.anonymous.clone());
+        let caller = settings.caller(peer);
+        if !settings.needs_login() {
+            return Ok(Some(self.anonymous(caller, settings)));
         }
         let given =
             header(head, "authorization").and_then(|it| Credentials::of_header(it, settings));
         let key = match (given, SESSION.get(head)) {
             // A proxy may add its own token to a browser's requests.
             (None | Some(Credentials::Token(_)), Some(cookie)) => Key::Cookie(cookie),
-            (Some(given), _) => Key::Header(given),
+            (Some(given), _) => Key::Header(given, caller.clone()),
             (None, None) => return Ok(None),
         };
         self.refresh(&key, peer, settings)
             .await
             .or_else(|it| if it.status == 401 { Ok(()) } else { Err(it) })?;
+        // A browser keeps its session when its address changes.
+        if let Some(session) = self.open.borrow_mut().get_mut(&key) {
+            session.client = session.client.for_caller(caller);
+        }
         if let Some(Session { client, .. }) = self.get(&key)
             && !client.is_revoked(settings)
             && !matches!(client.cluster().await, Err(Error::Authentication { .. }))
@@ -95,10 +96,20 @@ impl Sessions {
             return Ok(Some(client));
         }
         self.remove(&key);
-        let Key::Header(credentials) = &key else { return Ok(None) };
+        let Key::Header(credentials, _) = &key else { return Ok(None) };
         let client = credentials.authenticate(&self.attempts, peer, settings).await?;
         self.insert(key, client.clone(), None);
         Ok(Some(client))
+    }
+
+    fn anonymous(&self, caller: Option<Box<str>>, settings: &Settings) -> Rc<Client> {
+        let key = Key::Anonymous(caller.clone());
+        if let Some(session) = self.get(&key) {
+            return session.client;
+        }
+        let client = Client::new(None, settings.client.clone(), None).for_caller(caller);
+        self.insert(key, client.clone(), None);
+        client
     }
 
     /// Replaces the session's token if it has expired. Only an error with status 401 is final.

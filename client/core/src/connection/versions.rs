@@ -81,6 +81,7 @@ pub(super) async fn negotiate(socket: &mut Socket) -> Result<Versions, Error> {
     let request = ApiVersionsRequest {
         client_software_name: "synod".into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
+        synod: socket.config.caller.as_deref().unwrap_or_default().into(),
         ..ApiVersionsRequest::default()
     };
     loop {

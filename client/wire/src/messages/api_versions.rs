@@ -15,6 +15,8 @@ structs! {
         client_software_name: Str => 3..;
         /// Version of the client library.
         client_software_version: Str => 3..;
+        /// Only in Synod: the address for which a broker's console acts, with its signature.
+        synod: Str => 3.., tag 21337;
     }
 
     /// The answer to [`ApiVersionsRequest`].

@@ -477,6 +477,10 @@ impl Config {
                 "a list of IP addresses and gateway".into(),
             ));
         }
+        let mut proxies = self.console.proxies.iter().flat_map(|it| it.split(',')).map(str::trim);
+        if proxies.any(|it| it.parse::<std::net::IpAddr>().is_err()) {
+            return Some(("console.proxies", "a list of IP addresses".into()));
+        }
         let has_user = registry_url.as_ref().is_some_and(|url| url.contains('@'));
         if registry_password_file.is_some() && !has_user {
             let expected = "a URL such as https://USER@HOST, for console.registry_password_file";

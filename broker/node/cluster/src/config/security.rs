@@ -108,6 +108,8 @@ pub struct ConsoleConfig {
     pub allow_anonymous: bool,
     /// The only addresses, besides loopback, that may use it without a login.
     pub anonymous_clients: Option<Box<str>>,
+    /// The addresses of reverse proxies, separated by commas.
+    pub proxies: Option<Box<str>>,
     pub read_only: bool,
     /// More names that the `Host` header may have, separated by commas.
     pub hosts: Option<Box<str>>,

@@ -315,6 +315,7 @@ async fn transaction_version_2_is_not_advertised_while_a_broker_is_older() {
             let request = ApiVersionsRequest {
                 client_software_name: text("test"),
                 client_software_version: text("1"),
+                ..Default::default()
             };
             let handler = |context, header: RequestHeader, request| async move {
                 crate::api::api_versions::handle(context, &header, request).await

@@ -22,6 +22,7 @@ pub(super) struct Connection {
     url: String,
     sender: SendRequest<Full<Bytes>>,
     token: Option<Text>,
+    caller: Option<Box<str>>,
 }
 
 /// What a broker answers to one call.
@@ -53,7 +54,7 @@ impl Connection {
             .await
             .map_err(|it| broken(url, it))?;
         tokio::spawn(connection);
-        Ok(Connection { url: url.to_owned(), sender, token: None })
+        Ok(Connection { url: url.to_owned(), sender, token: None, caller: config.caller.clone() })
     }
 
     /// Sends one request, and logs in if the broker asks for that.
@@ -101,6 +102,9 @@ impl Connection {
             .header("hasleader", "true");
         if let Some(token) = &self.token {
             head = head.header("token", &**token);
+        }
+        if let Some(caller) = &self.caller {
+            head = head.header(synod_wire::security::CALLER_HEADER, &**caller);
         }
         let request = head.body(frame::grpc(request).into()).map_err(|it| broken(&self.url, it))?;
         let response =
