@@ -100,6 +100,10 @@ pub(crate) fn link(page: &str, params: &[(&str, &str)]) -> String {
 #[derive(Clone)]
 pub(crate) struct Request(pub(crate) Rc<Context>);
 
+/// Everything on which a request's permissions depend: the user, their groups and their address.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) struct Viewer(Option<User>, IpAddr);
+
 pub(crate) struct Context {
     pub(crate) app: Rc<App>,
     pub(crate) head: Parts,
@@ -186,6 +190,11 @@ impl Request {
 
     pub(crate) fn user(&self) -> Option<&User> {
         self.0.client.as_ref()?.user.as_ref()
+    }
+
+    /// The key of anything that is kept from this request for a later one.
+    pub(crate) fn viewer(&self) -> Viewer {
+        Viewer(self.user().cloned(), self.0.peer)
     }
 
     /// The user's settings, for connections that the handler does not share.

@@ -36,7 +36,7 @@ impl Trend {
     pub(super) fn sample(request: &Request, group: &str, lag: Option<i64>) -> Trend {
         let Some(lag) = lag else { return Trend::default() };
         HISTORIES.with_borrow_mut(|all| {
-            let key = all.hasher().hash_one((request.user(), group));
+            let key = all.hasher().hash_one((request.viewer(), group));
             if all.len() >= GROUPS && !all.contains_key(&key) {
                 let oldest = all.iter().min_by_key(|it| it.1.0.back().copied()).map(|it| *it.0);
                 all.remove(&oldest.unwrap_or_default());

@@ -15,8 +15,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 
 use super::attention::sentence;
-use crate::request::Request;
-use crate::sessions::User;
+use crate::request::{Request, Viewer};
 use crate::ui::{self, Tone, format};
 
 /// How long a page waits for the first result.
@@ -37,7 +36,7 @@ const SHOWN: usize = 10;
 
 /// The running checks, by user: the result names only topics that the user may see.
 #[derive(Default)]
-pub(super) struct Checks(RefCell<HashMap<Option<User>, Weak<Check>>>);
+pub(super) struct Checks(RefCell<HashMap<Viewer, Weak<Check>>>);
 
 pub(super) struct Check {
     banner: watch::Sender<Option<Markup>>,
@@ -48,7 +47,7 @@ impl Checks {
     pub(super) fn follow(&self, request: &Request) -> Rc<Check> {
         let mut checks = self.0.borrow_mut();
         checks.retain(|_, check| check.strong_count() > 0);
-        let known = checks.entry(request.user().cloned()).or_default();
+        let known = checks.entry(request.viewer()).or_default();
         known.upgrade().unwrap_or_else(|| {
             let check = Check { banner: watch::Sender::new(None), shown: Instant::now().into() };
             let check = Rc::new(check);

@@ -28,7 +28,7 @@ const BROKER_TIMEOUT: Duration = Duration::from_millis(700);
 pub(crate) struct State {
     health: health::Checks,
     history: RefCell<History>,
-    timeline: RefCell<timeline::Timeline>,
+    timelines: RefCell<timeline::Timelines>,
 }
 
 pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
@@ -51,6 +51,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
             (ui::live("grid", grid_rows))
         }
     };
+    let timeline = || state.timelines.borrow_mut().render(request.viewer(), &activities);
     let body = html! {
         (ui::live("health", health))
         (ui::deferred("attention", "attention", 10, html! {}))
@@ -61,7 +62,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
             (ui::live("charts", state.history.borrow_mut().charts(&activities)))
             .split {
                 (grid)
-                (ui::card("Timeline", ui::live("timeline", state.timeline.borrow_mut().render(&activities))))
+                (ui::card("Timeline", ui::live("timeline", timeline())))
             }
             (ui::card("Brokers", ui::live("brokers", broker_table(&request, &brokers, &metadata, &activities))))
         }

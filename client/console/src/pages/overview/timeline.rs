@@ -1,10 +1,10 @@
 //! The recent events of all brokers, the newest first.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use super::activity::{Activities, Event};
-use crate::request::link;
+use crate::request::{Viewer, link};
 use crate::ui::{self, Tone, format};
 use jiff::Timestamp;
 use maud::{Markup, html};
@@ -12,17 +12,36 @@ use maud::{Markup, html};
 /// Most events that the page shows.
 const EVENTS: usize = 60;
 
+/// Most viewers whose events are kept.
+const VIEWERS: usize = 64;
+
+/// The latest viewer is last. Events name only the topics that their viewer may describe.
+#[derive(Default)]
+pub(super) struct Timelines(VecDeque<(Viewer, Timeline)>);
+
+impl Timelines {
+    pub(super) fn render(&mut self, viewer: Viewer, activities: &Activities) -> Markup {
+        let index = self.0.iter().position(|(known, _)| *known == viewer);
+        let known = index.and_then(|index| self.0.remove(index));
+        let mut timeline = known.map(|(_, timeline)| timeline).unwrap_or_default();
+        let markup = timeline.render(activities);
+        if self.0.len() == VIEWERS {
+            self.0.pop_front();
+        }
+        self.0.push_back((viewer, timeline));
+        markup
+    }
+}
+
 /// The events seen so far. A broker forgets its own when it restarts.
 #[derive(Default)]
-pub(super) struct Timeline(Vec<Event>);
+struct Timeline(Vec<Event>);
 
 impl Timeline {
-    pub(super) fn render(&mut self, activities: &Activities) -> Markup {
-        // Brokers list only the groups that the user may see, so these must not be reused.
-        let known = self.0.iter().filter(|event| !is_of_group(event));
+    fn render(&mut self, activities: &Activities) -> Markup {
         let reported = activities.0.values().flat_map(|it| &it.events);
         let mut events = BTreeMap::new();
-        for event in known.chain(reported) {
+        for event in self.0.iter().chain(reported) {
             let first = events.entry(event.id.as_str()).or_insert(event);
             if event.time_ms <= first.time_ms {
                 *first = event;
