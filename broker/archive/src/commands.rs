@@ -153,7 +153,7 @@ pub(crate) async fn restore_cluster(archive: &Archive, name: &str) -> Result {
         return Ok(());
     }
     let backup = archive.find(name).await?;
-    archive.contents(&backup).await?;
+    archive.contents(&backup).await?.access_keys.open(&archive.keys)?;
     archive.decide(ArchiveRequest::Begin(Box::new(Task::RestoreCluster(backup)))).await?;
     archive.expect(has_begun).await
 }

@@ -22,6 +22,7 @@ use synod_wire::backup::{CleanupReport, CleanupRequest};
 use tokio::sync::{Mutex, mpsc, oneshot};
 
 use crate::fault::{Fault, Result, unavailable};
+use crate::format::BackupKeys;
 use crate::hub::Hub;
 use crate::limits::Limits;
 use crate::objects::{Host, Objects};
@@ -42,6 +43,7 @@ pub struct Parts {
     /// Differs for each incarnation of each broker.
     pub random: u64,
     pub limits: Limits,
+    pub keys: BackupKeys,
 }
 
 pub(crate) type Task<T = ()> = LocalBoxFuture<'static, T>;
@@ -50,6 +52,7 @@ pub(crate) struct Archive {
     objects: Objects,
     pub(crate) calls: Calls,
     pub(crate) config: Arc<Config>,
+    pub(crate) keys: BackupKeys,
     statics: Arc<StaticConfigs>,
     tasks: mpsc::UnboundedSender<Task>,
     /// Held while a marker is made.
@@ -137,12 +140,13 @@ pub(crate) fn millis(duration: Duration) -> u64 {
 
 impl Archive {
     pub(crate) fn new(parts: Parts, tasks: mpsc::UnboundedSender<Task>) -> Rc<Archive> {
-        let Parts { hub, calls, store, config, statics, clock, random, limits } = parts;
+        let Parts { hub, calls, store, config, statics, clock, random, limits, keys } = parts;
         let host = Box::new(Broker { calls: calls.clone(), statics: statics.clone(), clock });
         Rc::new(Archive {
             objects: Objects::new(store, host, hub, config.object_store.access, limits, random),
             calls,
             config,
+            keys,
             statics,
             tasks,
             marking: Mutex::default(),

@@ -494,6 +494,10 @@ static OPERATIONS: &[Setting] = &[
         backup.verify_size_per_day,
         "Daily download that verifies scheduled backups; 0: none."
     ),
+    setting!(
+        backup.key_file,
+        "File with a random key that seals the access keys in backups. Unset: they are left out."
+    ),
     setting!(backup.restore, "Backup from which a new cluster is restored."),
     setting!(backup.restore_skip_corrupt, "Restore without the records of corrupt objects."),
     setting!(audit.file, "File that the audit log is appended to. Unset: stderr."),

@@ -15,6 +15,9 @@ pub(super) fn store_with_acls() -> Store {
     let mut store = Store::new();
     let settings = ["acl.enabled=true", "acl.super_users=User:ANONYMOUS", "kv.protocol=PLAINTEXT"];
     store.args.extend(settings.map(|it| format!("--set={it}")));
+    let key_file = store.directory.path().join("key");
+    std::fs::write(&key_file, "a-key-that-seals-the-access-keys").expect("a file");
+    store.args.push(format!("--set=backup.key_file={}", key_file.display()));
     store
 }
 

@@ -10,6 +10,7 @@ use synod_node::metadata::{MetadataRecord, TopicId};
 use synod_node::partition::Position;
 use synod_node::text::shown;
 
+use super::AccessKeys;
 use crate::fault::{Fault, Result};
 
 /// A cluster at one moment, without its brokers.
@@ -27,6 +28,9 @@ pub struct Contents {
     /// Empty unless the backup is partial.
     #[serde(default)]
     pub lacks: Vec<Lack>,
+    /// They are not among `records`.
+    #[serde(default)]
+    pub access_keys: AccessKeys,
 }
 
 /// Records of the cut that a partial backup does not have.

@@ -6,12 +6,14 @@ mod contents;
 mod data;
 pub(crate) mod names;
 mod root;
+mod secrets;
 
 use bytes::Bytes;
 pub(crate) use claims::{Adoptions, Claims, Root};
 pub use contents::{Contents, Lack, SavedPartition, SavedTopic};
 pub use data::Data;
 pub(crate) use data::{EMPTY_HEAD, decode_head, encode_data, headers};
+pub use secrets::{AccessKeys, BackupKeys};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

@@ -72,6 +72,7 @@ impl Run<'_> {
         };
         let stored = archive.put(&prefix, vec![format::encode(&contents)]).await?;
         self.note_missing(&Vec::from_iter(contents.lacks.iter().map(ToString::to_string)));
+        contents.access_keys.omission().into_iter().for_each(|note| self.note(note));
         Ok(Backup { info, contents: stored })
     }
 
@@ -117,7 +118,7 @@ impl Run<'_> {
             self.step(JobStep::HoldCompaction(false)).await.map(|()| outcomes)
         };
         let (compacted, others) = try_join(save_compacted, self.save_all(others)).await?;
-        Ok(contents(&view, compacted.into_iter().chain(others).collect()))
+        Ok(contents(&view, &self.archive.keys, compacted.into_iter().chain(others).collect()))
     }
 
     async fn save_all(

@@ -10,8 +10,9 @@ use synod_node::metadata::mirror::{Mirror, MirrorChange};
 use synod_node::metadata::record::ConfigScope;
 use synod_node::metadata::{MetadataImage, MetadataRecord, TopicId, TopicImage};
 use synod_node::partition::Position;
+use synod_node::security::Change;
 
-use crate::format::{Contents, Lack, SavedPartition, SavedTopic};
+use crate::format::{AccessKeys, BackupKeys, Contents, Lack, SavedPartition, SavedTopic};
 
 /// Longest summary of what a backup lacks. All backups are in one record of the metadata.
 const SUMMARY_SIZE: usize = 100;
@@ -29,6 +30,7 @@ pub(super) enum Outcome {
 /// A partition without an outcome had no leader.
 pub(super) fn contents(
     view: &ConfigView<'_>,
+    keys: &BackupKeys,
     mut outcomes: BTreeMap<PartitionKey, Outcome>,
 ) -> Contents {
     let image = view.image;
@@ -72,6 +74,7 @@ pub(super) fn contents(
         producer_id_end: image.producer_id_end(),
         topic_defaults: view.topic_defaults(),
         lacks,
+        access_keys: AccessKeys::seal(image.security(), keys),
     }
 }
 
@@ -118,7 +121,10 @@ pub(super) fn summary(lacks: &[Lack]) -> Option<String> {
 
 /// The metadata that belongs neither to brokers nor to the placement of partitions.
 fn records(image: &MetadataImage) -> Vec<MetadataRecord> {
-    let mut records = Vec::from_iter(image.security().changes().into_iter().map(Into::into));
+    let mut changes = image.security().changes();
+    // The cluster's secret signs tokens of the KV store. A restored cluster makes a new one.
+    changes.retain(|change| !matches!(change, Change::AccessKeySet { .. } | Change::SecretSet(_)));
+    let mut records = Vec::from_iter(changes.into_iter().map(Into::into));
     for (name, value) in image.default_configs().clone() {
         records.push(MetadataRecord::ConfigSet { resource: ConfigScope::AllBrokers, name, value });
     }

@@ -9,6 +9,7 @@ use synod_node::metadata::mirror::MirrorChange;
 use synod_node::metadata::{
     CLAIMS_LEVEL, InternalTopic, MetadataRecord, TopicId, is_internal, policy,
 };
+use synod_node::security::Change;
 use synod_node::transactions::TRANSACTIONS_TOPIC;
 use synod_wire::backup::BackupInfo;
 
@@ -16,7 +17,7 @@ use super::Run;
 use super::losses::Missing;
 use super::transfer::{Transfer, share};
 use crate::fault::{Fault, Result};
-use crate::format::{self, SavedTopic, names};
+use crate::format::{self, AccessKeys, SavedTopic, names};
 use crate::limits::SKIPPED_ROUNDS;
 use crate::peers::{Request, Restoration};
 use crate::status::default_warnings;
@@ -47,6 +48,7 @@ impl Run<'_> {
         self.load(loads.collect()).await?;
 
         let (mut records, is_enforced) = policy::with_enforcement(contents.records);
+        records.extend(self.access_keys(&contents.access_keys)?.into_iter().map(Into::into));
         // Their groups' configs are restored in any case, and stand for them until the upgrade.
         records
             .retain(|record| is_current || !matches!(record, MetadataRecord::QueueChanged { .. }));
@@ -75,6 +77,20 @@ impl Run<'_> {
             self.note("all mirrors are paused; continue them with `synod mirror resume`".into());
         }
         Ok(())
+    }
+
+    fn access_keys(&self, saved: &AccessKeys) -> Result<Vec<Change>> {
+        let changes = saved.open(&self.archive.keys)?;
+        if changes.len() < saved.count {
+            self.note(saved.omission().unwrap_or_else(|| {
+                let count = saved.count;
+                format!(
+                    "{count} access key(s) of the SQS API are not restored, because \
+                     backup.key_file is not set; replace them with `synod access-key create`"
+                )
+            }));
+        }
+        Ok(changes)
     }
 
     fn note_enforcement(&self) {

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
+use synod_archive::format::BackupKeys;
 use synod_archive::{Fault, Limits, Parts, Store};
+use synod_node::config::Config;
+use synod_node::controller::request::SecurityItem;
 use synod_node::metadata::archive::Task;
 use tokio::time::{Instant, sleep};
 
@@ -10,6 +13,7 @@ use super::{ServeError, runtime};
 use crate::broker::Broker;
 use crate::handles::response::answer;
 use crate::http::{Health, Readiness};
+use crate::security::read_file;
 
 /// Threads that read and write the objects of a directory.
 const BLOCKING_THREADS: usize = 16;
@@ -17,8 +21,25 @@ const BLOCKING_THREADS: usize = 16;
 /// Time between two log lines about a restore, and between two attempts to begin it.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The object store of a broker, with the keys for its backups.
+pub(super) struct OpenStore {
+    store: Box<dyn Store>,
+    keys: BackupKeys,
+}
+
+/// `None`: the broker has no object store.
+pub(super) fn open(config: &Config) -> Result<Option<OpenStore>, String> {
+    if config.object_store.url.is_none() {
+        return Ok(None);
+    }
+    let keys = config.backup.key_file.as_deref().map(|path| read_file(path, str::parse));
+    let keys = keys.transpose().map_err(|error| format!("backup.key_file: {error}"))?;
+    let store = synod_object_store::open(&config.object_store)?;
+    Ok(Some(OpenStore { store, keys: keys.unwrap_or_default() }))
+}
+
 /// Must be called before the shards start.
-pub(super) fn start(broker: &Broker, store: Box<dyn Store>) -> std::io::Result<()> {
+pub(super) fn start(broker: &Broker, OpenStore { store, keys }: OpenStore) -> std::io::Result<()> {
     let run = synod_archive::run(Parts {
         hub: broker.archive().clone(),
         calls: broker.calls().clone(),
@@ -28,6 +49,7 @@ pub(super) fn start(broker: &Broker, store: Box<dyn Store>) -> std::io::Result<(
         clock: Box::new(crate::clock::now),
         random: u128::from_be_bytes(crate::random::random_id()?) as u64,
         limits: Limits::default(),
+        keys,
     });
     let thread = std::thread::Builder::new().name("archive".into());
     thread
@@ -84,6 +106,13 @@ pub(super) async fn restore(broker: &Broker, health: &Health) -> Result<(), Serv
     if let Some(status) = image.catalog().state.history.last().filter(|_| logged.is_some()) {
         status.notes.iter().for_each(|note| tracing::warn!("after the {}: {note}", status.title));
         broker.carried_out(image.end(), LOG_INTERVAL).await;
+    }
+    // A backup lacks the cluster's secret. Even an empty change creates one.
+    if image.security().secret.is_none() && image.security().size() > 0 {
+        let created = broker.controller().alter_security(vec![SecurityItem::Make(Vec::new())]);
+        if let Some(Err(error)) = created.await.pop() {
+            tracing::warn!(%error, "cannot create the cluster's secret; restart this broker");
+        }
     }
     Ok(())
 }

@@ -34,7 +34,7 @@ pub(super) struct Entry {
     pub(super) peers: Peers,
     pub(super) own: Own,
     pub(super) claimed: ClaimedDir,
-    pub(super) store: Option<Box<dyn synod_archive::Store>>,
+    pub(super) store: Option<super::archive::OpenStore>,
 }
 
 impl Entry {
@@ -59,12 +59,7 @@ impl Entry {
         }
         let metrics = Arc::new(Metrics::new());
         let security = Security::load(&config).map_err(ServeError::Security)?;
-        let store = config
-            .object_store
-            .url
-            .as_ref()
-            .map(|_| synod_object_store::open(&config.object_store));
-        let store = store.transpose().map_err(ServeError::Security)?;
+        let store = super::archive::open(&config).map_err(ServeError::Security)?;
         spawn(security.watcher.run(metrics.clone()));
         let health = Health::new();
         let directory = DirectoryId(random_id()?);

@@ -32,6 +32,7 @@ use self::jwks::Jwks;
 pub(crate) use self::peers::{PeerSecurity, TLS_HANDSHAKE, dialer_in};
 use self::principal_rules::PrincipalRules;
 pub(crate) use self::sasl::{Exchange, Failure, Step, bearer, check_password, check_token};
+pub(crate) use self::watched::read_file;
 use self::watched::{Watched, Watcher};
 
 /// The name of a client that has proved none.

@@ -63,6 +63,15 @@ impl Content {
     ) -> Result<T, String> {
         parse(&self.bytes).map_err(|error| format!("{}: {error}", self.path.display()))
     }
+
+    fn parse_text<T>(&self, parse: fn(&str) -> Result<T, String>) -> Result<T, String> {
+        self.parse(|bytes| parse(&text_of_file(bytes).map_err(|it| it.to_string())?))
+    }
+}
+
+/// Reads a file of text that is not watched.
+pub(crate) fn read_file<T>(path: &Path, parse: fn(&str) -> Result<T, String>) -> Result<T, String> {
+    Content::read(path)?.parse_text(parse)
 }
 
 /// When a value expires, in seconds since 1970.
@@ -109,8 +118,7 @@ impl Watcher {
         path: &Path,
         parse: fn(&str) -> Result<T, String>,
     ) -> Result<Watched<T>, String> {
-        let parse = move |bytes: &[u8]| parse(&text_of_file(bytes).map_err(|it| it.to_string())?);
-        self.watch(&[path], move |files| Ok((files[0].parse(parse)?, None)))
+        self.watch(&[path], move |files| Ok((files[0].parse_text(parse)?, None)))
     }
 
     /// Works as long as the broker runs.

@@ -59,6 +59,7 @@ impl ArchiveTask {
             clock: Box::new(move || *clock.lock().unwrap_or_else(PoisonError::into_inner)),
             random: u128::from_be_bytes(calls.incarnation().0) as u64,
             limits: LIMITS,
+            keys: Default::default(),
         });
         Some(ArchiveTask { hub, future: run(), is_woken: Arc::new(Flag(true.into())), now })
     }

@@ -94,6 +94,8 @@ pub struct BackupConfig {
     pub retention: Duration,
     /// Zero: scheduled backups are not verified.
     pub verify_size_per_day: ByteSize,
+    /// Has the keys that seal the access keys. `None`: backups leave these out.
+    pub key_file: Option<PathBuf>,
     pub restore: Option<Box<str>>,
     pub restore_skip_corrupt: bool,
 }
@@ -104,6 +106,7 @@ impl Default for BackupConfig {
             interval: Duration::ZERO,
             retention: Duration::from_secs(7 * 86_400),
             verify_size_per_day: ByteSize(100 << 30),
+            key_file: None,
             restore: None,
             restore_skip_corrupt: false,
         }

@@ -43,7 +43,7 @@ pub fn alter_security(
         Ok(changes)
     });
     let outcomes = outcomes.collect();
-    if !all.is_empty() && image.security().secret.is_none() {
+    if (!all.is_empty() || size > 0) && image.security().secret.is_none() {
         all.push(Change::SecretSet(request.new_secret));
     }
     (all.into_iter().map(MetadataRecord::from).collect(), outcomes)
