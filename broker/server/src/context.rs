@@ -51,6 +51,8 @@ struct Connection {
     groups: arc_swap::ArcSwap<Vec<String>>,
     /// The address for which a console uses this connection.
     caller: OnceLock<SocketAddr>,
+    /// The permission that the latest denied request lacked, until a response has named it.
+    denial: arc_swap::ArcSwapOption<String>,
     has_password: AtomicBool,
     had_unhosted_batch: AtomicBool,
     misdirected_until: Mutex<Option<Instant>>,
@@ -81,6 +83,7 @@ impl Context {
             grants: Mutex::default(),
             groups: Default::default(),
             caller: OnceLock::new(),
+            denial: Default::default(),
             has_password: AtomicBool::default(),
             had_unhosted_batch: AtomicBool::default(),
             misdirected_until: Mutex::default(),

@@ -115,7 +115,7 @@ impl From<JobError> for Error {
             JobError::NoQueue(name) => {
                 return Kind::QueueDoesNotExist.error(format!("The queue {name} does not exist."));
             }
-            JobError::Denied(_) => Kind::AccessDenied,
+            JobError::Denied(..) => Kind::AccessDenied,
             JobError::Receipt(ReceiptError::Invalid | ReceiptError::Superseded) => {
                 Kind::ReceiptHandleIsInvalid
             }

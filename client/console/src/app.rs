@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::TryFutureExt;
 use futures_util::stream::{self, LocalBoxStream, StreamExt};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::StatusCode;
@@ -187,7 +188,7 @@ async fn handle(handler: Handler, request: &Request) -> Result<Response, Problem
 
 /// Without a majority, most slow pages would only retry until their timeout.
 async fn run(handler: Handler, request: &Request) -> Result<Response, Problem> {
-    let mut work = handler(request.clone());
+    let mut work = handler(request.clone()).map_err(|problem| request.explain(problem));
     let has_own_timeouts = ["/console/", "/console/topics"].contains(&request.path());
     if request.method() != "GET" || is_api(&request.0.head) || has_own_timeouts {
         return work.await;

@@ -192,6 +192,12 @@ impl Request {
         self.0.client.as_ref()?.user.as_ref()
     }
 
+    /// Adds the missing permission to an authorization error.
+    pub(crate) fn explain(&self, problem: Problem) -> Problem {
+        let Some(client) = &self.0.client else { return problem };
+        Problem { message: client.config.last_denial.explain(&problem.message), ..problem }
+    }
+
     /// The key of anything that is kept from this request for a later one.
     pub(crate) fn viewer(&self) -> Viewer {
         Viewer(self.user().cloned(), self.0.peer)

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::Error;
-use crate::security::{Sasl, Tls};
+use crate::security::{LastDenial, Sasl, Tls};
 
 /// Connection settings for a cluster. Only the bootstrap addresses are required; all timeouts and
 /// sizes have defaults.
@@ -35,6 +35,8 @@ pub struct ClientConfig {
     /// The signed address for which a broker's console acts.
     #[doc(hidden)]
     pub caller: Option<Box<str>>,
+    #[doc(hidden)]
+    pub last_denial: LastDenial,
 }
 
 // `Tls` and `Sasl` hold trait objects, but nothing that a panic could leave half changed.
@@ -60,6 +62,7 @@ impl ClientConfig {
             tls: None,
             sasl: None,
             caller: None,
+            last_denial: LastDenial::default(),
         }
     }
 

@@ -146,8 +146,9 @@ pub enum ReceiptError {
 pub enum JobError {
     #[error("queue {0} does not exist; create it with `synod queue create`")]
     NoQueue(String),
-    #[error("{}", .0.message())]
-    Denied(ErrorCode),
+    /// The text names the missing permission.
+    #[error("{1}")]
+    Denied(ErrorCode, String),
     #[error("{0}")]
     Invalid(String),
     /// A request for which Kafka has a more exact code than `INVALID_REQUEST`.
@@ -168,7 +169,7 @@ impl JobError {
     pub fn code(&self) -> ErrorCode {
         match self {
             JobError::NoQueue(_) => ErrorCode::GROUP_ID_NOT_FOUND,
-            JobError::Denied(code) | JobError::Rejected(code, _) => *code,
+            JobError::Denied(code, _) | JobError::Rejected(code, _) => *code,
             JobError::Invalid(_) => ErrorCode::INVALID_REQUEST,
             JobError::Receipt(_) => ErrorCode::INVALID_RECORD_STATE,
             JobError::Throttled(_) => ErrorCode::THROTTLING_QUOTA_EXCEEDED,

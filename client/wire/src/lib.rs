@@ -64,6 +64,8 @@ pub mod backup;
 pub mod batch;
 pub mod consumer_protocol;
 pub mod deleted_topics;
+#[doc(hidden)]
+pub mod denial;
 pub mod duration;
 pub mod field;
 pub mod health;

@@ -129,7 +129,7 @@ pub struct ResponseHeader {
 impl ResponseHeader {
     /// Whether the header ends with tagged fields. Never for ApiVersions: its client may not yet
     /// know what the broker understands.
-    fn has_tags(key: ApiKey, version: i16) -> bool {
+    pub(crate) fn has_tags(key: ApiKey, version: i16) -> bool {
         key != ApiKey::API_VERSIONS && key.is_flexible(version)
     }
 

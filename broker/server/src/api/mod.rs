@@ -139,7 +139,11 @@ impl Call {
         let RequestHeader { api_key, correlation_id, api_version, .. } = self.header;
         let metrics = self.context.broker().metrics();
         response.each_error_code(&mut |error| metrics.error(api_key, error.code()));
-        Ok(Answer::Frame(response.into_frame(correlation_id, api_version)?))
+        let frame = response.into_frame(correlation_id, api_version)?;
+        Ok(Answer::Frame(match self.context.take_denial().filter(|_| self.context.is_synod()) {
+            Some(text) => synod_wire::denial::add(frame, ApiKey(api_key), api_version, &text)?,
+            None => frame,
+        }))
     }
 }
 

@@ -189,7 +189,12 @@ pub(crate) async fn handle(
         Request { context, header, is_dry_run: request.dry_run, json: &request.operation };
     match run(request).await {
         Ok(outlook) => OperateClusterResponse { outlook, ..Default::default() },
-        Err((error_code, error_message)) => {
+        Err((error_code, message)) => {
+            // The header of this API has no place for a denial.
+            let is_bare_denial = error_code.name().ends_with("AUTHORIZATION_FAILED")
+                && message.as_deref().is_none_or(|text| text == error_code.message());
+            let denial = context.take_denial().filter(|_| is_bare_denial);
+            let error_message = denial.map(|text| text.to_string().into()).or(message);
             OperateClusterResponse { error_code, error_message, ..Default::default() }
         }
     }

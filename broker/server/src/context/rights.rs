@@ -1,11 +1,13 @@
 //! Authorizes requests. Each decision is written to the audit log.
 
-use std::sync::PoisonError;
+use std::sync::{Arc, PoisonError};
 
 use synod_node::config::LogLevel;
 use synod_node::metadata::MetadataImage;
 use synod_node::security::{Access, Decision};
+use synod_node::text::shown;
 use synod_wire::ErrorCode;
+use synod_wire::jobs::JobError;
 use synod_wire::security::{CLUSTER_NAME, Operation, ResourceType};
 
 use super::Context;
@@ -112,6 +114,37 @@ impl Context {
         Context { rights, ..self.clone() }
     }
 
+    /// Names the permission that was last denied on this connection, once.
+    pub(crate) fn take_denial(&self) -> Option<Arc<String>> {
+        self.connection.denial.load().as_ref()?;
+        self.connection.denial.swap(None)
+    }
+
+    /// The error for a check that has just failed with this code.
+    pub(crate) fn denied(&self, code: ErrorCode) -> JobError {
+        let text = self.take_denial().map_or_else(|| code.message().into(), Arc::unwrap_or_clone);
+        JobError::Denied(code, text)
+    }
+
+    /// Says that the client lacks a permission. The broker may have looked the name up, so it is
+    /// shown only to a client that may describe the resource.
+    pub(crate) fn lacks(
+        &self,
+        operation: Operation,
+        kind: ResourceType,
+        name: Option<&str>,
+    ) -> String {
+        let is_shown = |name: &&str| {
+            kind != ResourceType::Cluster && self.may_also(Operation::Describe, kind, name)
+        };
+        let kind = kind.name().to_lowercase().replace('_', " ");
+        let resource = match name.filter(is_shown) {
+            Some(name) => format!("{kind} {}", shown(name)),
+            None => format!("the {kind}"),
+        };
+        format!("{} lacks the permission {operation:?} on {resource}", shown(self.principal()))
+    }
+
     fn needed(&self, kind: ResourceType) -> Option<Operation> {
         self.rights.iter().find(|right| right.1 == kind).map(|right| right.0)
     }
@@ -147,8 +180,13 @@ impl Context {
                 }
             })
         };
+        if !self.is_checked() || operation.is_some_and(is_allowed) {
+            return Ok(());
+        }
+        if let (Stake::Refusal, Some(operation)) = (stake, operation) {
+            self.connection.denial.store(Some(self.lacks(operation, resource_type, name).into()));
+        }
         match resource_type {
-            _ if !self.is_checked() || operation.is_some_and(is_allowed) => Ok(()),
             ResourceType::Topic => Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
             ResourceType::Group => Err(ErrorCode::GROUP_AUTHORIZATION_FAILED),
             ResourceType::TransactionalId => Err(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED),

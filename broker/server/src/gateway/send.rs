@@ -34,7 +34,7 @@ impl Session {
         jobs: Vec<NewJob>,
     ) -> Result<Each<Sent>, JobError> {
         let topic = self.open(queue, SEND).await?;
-        check_targets(&self.context, &topic.name).map_err(JobError::Denied)?;
+        check_targets(&self.context, &topic.name).map_err(|code| self.context.denied(code))?;
         let broker = &self.shared.broker;
         self.wait_for_quota(QuotaKey::ProducerByteRate).await?;
         let queue = &Queue { group: queue.group.clone(), topic: topic.name.to_string() };

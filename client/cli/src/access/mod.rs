@@ -19,7 +19,7 @@ use profiles::Profiles;
 use settings::{Settings, Source, variable};
 use synod_client_core::{ClientConfig, Cluster, Error};
 
-use crate::terminal::output::{Failure, complain};
+use crate::terminal::output::{Failure, LAST_DENIAL, complain};
 
 /// Options for a cluster with TLS or SASL. They go with [`Connect`], and are flattened before it.
 #[derive(Debug, Clone, Default, Args)]
@@ -54,6 +54,7 @@ impl Access {
             let mut config = Connect { brokers, timeout: connect.timeout }.client_config();
             config.tls = settings.load_tls()?;
             config.sasl = settings.load_sasl(!self.is_unattended)?;
+            config.last_denial = LAST_DENIAL.clone();
             Ok::<_, String>(config)
         };
         self.found.get_or_init(|| find().map_err(Error::config)).clone()

@@ -135,6 +135,7 @@ impl CommandLine {
     }
 
     async fn run_here(&self, admin: Admin) -> Result<CommandOutput, CommandError> {
+        let last_denial = admin.cluster().config().last_denial.clone();
         let run = embedded::scope(
             Embedding { admin, input: self.input.clone(), is_unconfirmed: self.is_unconfirmed },
             catalog::parse(&self.name, &self.flags, &self.args)?,
@@ -152,7 +153,8 @@ impl CommandLine {
                 CommandError::new(ErrorKind::Unavailable, message)
             }
         };
-        Err(CommandError { output, needs_confirmation, ..error })
+        let message = last_denial.explain(&error.message);
+        Err(CommandError { message, output, needs_confirmation, ..error })
     }
 }
 

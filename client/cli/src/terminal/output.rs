@@ -5,16 +5,20 @@ use std::cell::RefCell;
 use std::fmt::Display;
 use std::io::{self, Write};
 use std::process::ExitCode;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use serde::Serialize;
 use synod_client_core::Error;
 use synod_client_core::admin::CreatedTopic;
+use synod_client_core::security::LastDenial;
 use synod_wire::security::Escaped;
 
 tokio::task_local! {
     static CAPTURED: RefCell<Captured>;
 }
+
+/// That of the clients of this process. Those of an embedded command have their own.
+pub(crate) static LAST_DENIAL: LazyLock<LastDenial> = LazyLock::new(LastDenial::default);
 
 /// What a command would have written to standard output and standard error.
 #[derive(Debug, Default)]
@@ -124,6 +128,7 @@ pub(crate) fn complain(reason: &str) {
     if CAPTURED.try_with(|it| it.borrow_mut().errors.push(reason.into())).is_ok() {
         return;
     }
+    let reason = LAST_DENIAL.explain(reason);
     let _ = writeln!(io::stderr(), "synod: {}", Escaped(&reason.replace(['\n', '\r'], " ")));
 }
 

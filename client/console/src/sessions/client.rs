@@ -54,9 +54,11 @@ pub(crate) struct Client {
 impl Client {
     pub(super) fn new(
         user: Option<User>,
-        config: ClientConfig,
+        mut config: ClientConfig,
         password_version: Option<u64>,
     ) -> Rc<Self> {
+        // The settings would share it with all users.
+        config.last_denial = Default::default();
         let (ends, clusters, producer) = Default::default();
         Rc::new(Self { user, config, password_version, ends, clusters, producer })
     }

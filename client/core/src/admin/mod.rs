@@ -182,7 +182,10 @@ fn only<T>(items: Vec<T>, what: &str) -> Result<T, Error> {
 
 /// Converts a response's error code and message to a `Result`.
 fn answered(what: &str, code: ErrorCode, message: &Option<Str>) -> Result<(), Error> {
-    // Drop the message of this error: Kafka quotes the whole request in it.
-    let message = message.as_deref().filter(|_| code != ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
+    // Kafka quotes the whole request in the message of this error.
+    let is_quote = |text: &str| {
+        code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED && !text.contains("lacks the permission")
+    };
+    let message = message.as_deref().filter(|text| !is_quote(text));
     Error::check(code, || what.to_owned(), message)
 }

@@ -227,6 +227,7 @@ impl Admin {
     #[doc(hidden)]
     pub async fn older_copies_rejected_by(&self, broker: i32) -> Result<Vec<i32>, Error> {
         let response = self.cluster.broker(broker).await?.send(&statuses_request()).await?;
+        Error::check(response.error_code, || "cluster".into(), response.error_message.as_deref())?;
         let brokers: Vec<RegisteredBroker> = read(&String::from_utf8_lossy(&response.synod))?;
         Ok(brokers.into_iter().filter(|it| it.older_copy).map(|it| it.id).collect())
     }

@@ -17,6 +17,7 @@ use synod_wire::{Frame, Request, Str};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use crate::security::LastDenial;
 use crate::{ClientConfig, Error};
 use driver::{Driver, Expected, Outgoing};
 use login::Login;
@@ -58,6 +59,7 @@ struct Shared {
     next_correlation_id: AtomicI32,
     requests: mpsc::Sender<Outgoing>,
     silence: Arc<Silence>,
+    last_denial: LastDenial,
 }
 
 impl Connection {
@@ -98,6 +100,7 @@ impl Connection {
                 next_correlation_id: AtomicI32::new(0),
                 requests,
                 silence: socket.silence.clone(),
+                last_denial: config.last_denial.clone(),
             };
             tokio::spawn(Driver::new(socket, login, queue).run());
             Ok(Self { shared: Arc::new(shared) })
@@ -255,7 +258,7 @@ impl Shared {
         let expected =
             Expected { correlation_id, deadline: Instant::now() + within, within, reply };
         self.enqueue(Outgoing { frame, expected: Some(expected), gone: None }).await?;
-        Ok(Pending::new(answer, version, self.address.clone(), self.silence.clone()))
+        Ok(Pending::new(answer, version, self))
     }
 
     async fn enqueue(&self, outgoing: Outgoing) -> Result<(), Error> {

@@ -11,9 +11,11 @@ use synod_wire::Request;
 use synod_wire::field::Field;
 use tokio::sync::oneshot;
 
+use super::Shared;
 use super::driver::Answer;
 use super::silence::Silence;
 use crate::Error;
+use crate::security::LastDenial;
 
 /// A future for the response to a request. Dropping it discards the response; the request may still
 /// take effect.
@@ -37,17 +39,20 @@ pub struct Pending<R> {
     version: i16,
     address: Arc<str>,
     silence: Arc<Silence>,
+    last_denial: LastDenial,
     request: PhantomData<fn() -> R>,
 }
 
 impl<R> Pending<R> {
-    pub(super) fn new(
-        answer: oneshot::Receiver<Answer>,
-        version: i16,
-        address: Arc<str>,
-        silence: Arc<Silence>,
-    ) -> Self {
-        Self { answer, version, address, silence, request: PhantomData }
+    pub(super) fn new(answer: oneshot::Receiver<Answer>, version: i16, shared: &Shared) -> Self {
+        Self {
+            answer,
+            version,
+            address: shared.address.clone(),
+            silence: shared.silence.clone(),
+            last_denial: shared.last_denial.clone(),
+            request: PhantomData,
+        }
     }
 }
 
@@ -61,6 +66,9 @@ impl<R: Request> Future for Pending<R> {
             Poll::Ready(answer) => answer,
         };
         let (bytes, came) = answer.unwrap_or_else(|_| Err(abandoned(&this.address)))?;
+        if let Some(text) = synod_wire::denial::find(&bytes, R::KEY, this.version) {
+            this.last_denial.note(text);
+        }
         let response = decode::<R>(bytes, this.version, &this.address)?;
         this.silence.handle_throttle(came, response.throttle());
         Poll::Ready(Ok(response))

@@ -13,6 +13,7 @@
 //! # }
 //! ```
 
+mod denial;
 mod proof;
 mod random;
 mod sasl;
@@ -20,6 +21,8 @@ mod tls;
 #[doc(hidden)]
 pub mod tls_errors;
 
+#[doc(hidden)]
+pub use denial::LastDenial;
 pub(crate) use proof::Proof;
 #[doc(hidden)]
 pub use random::random;

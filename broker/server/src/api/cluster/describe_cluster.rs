@@ -7,6 +7,8 @@ use synod_node::metadata::record::Listener;
 use synod_wire::messages::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
 };
+use synod_wire::security::Operation::Describe;
+use synod_wire::security::ResourceType::Cluster;
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
 use crate::api::security::operations;
@@ -60,6 +62,10 @@ pub(crate) async fn handle(
     };
     if request.synod && context.may_cluster() {
         response.synod = registered(context, image);
+    } else if request.synod {
+        // Pages ask for this again and again, and do without it. So it is not audited as a denial.
+        response.error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+        response.error_message = Some(context.lacks(Describe, Cluster, None).into());
     }
     if request.include_cluster_authorized_operations {
         response.cluster_authorized_operations = operations::of_cluster(context);

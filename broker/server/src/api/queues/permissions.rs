@@ -17,7 +17,7 @@ use crate::api::topics::mutations;
 use crate::context::{Context, Rights};
 
 pub(super) fn check(context: &Context, rights: Rights, name: &str) -> Result<(), JobError> {
-    context.with_rights(rights).check(rights[0].1, name).map_err(JobError::Denied)
+    context.with_rights(rights).check(rights[0].1, name).map_err(|code| context.denied(code))
 }
 
 /// Checks a topic as the API that creates or deletes topics does.
@@ -26,7 +26,7 @@ pub(super) fn check_mutation(context: &Context, api: ApiKey, topic: &str) -> Res
         ErrorCode::THROTTLING_QUOTA_EXCEEDED => {
             JobError::Throttled("the quota controller_mutation_rate is exceeded".into())
         }
-        code => JobError::Denied(code),
+        code => context.denied(code),
     })
 }
 

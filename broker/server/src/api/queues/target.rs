@@ -31,7 +31,7 @@ pub(crate) fn open(
 ) -> Result<Arc<TopicImage>, JobError> {
     for (_, kind) in rights {
         let name = if *kind == Group { &queue.group } else { &queue.topic };
-        context.with_rights(rights).check(*kind, name).map_err(JobError::Denied)?;
+        context.with_rights(rights).check(*kind, name).map_err(|code| context.denied(code))?;
     }
     check_name(context, &queue.group)?;
     if is_internal(&queue.topic) {

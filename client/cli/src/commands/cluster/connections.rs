@@ -109,7 +109,7 @@ async fn list(admin: &Admin, broker: i32) -> Result<Vec<Connection>, Error> {
         if response.error_code == ErrorCode::INVALID_REQUEST {
             return Err(unsupported());
         }
-        Error::check(response.error_code, || "cluster".into(), None)?;
+        Error::check(response.error_code, || "cluster".into(), response.error_message.as_deref())?;
         let page: Page = serde_json::from_slice(&response.outlook).map_err(|_| unsupported())?;
         all.extend(page.connections.into_iter().map(|it| Connection { broker, ..it }));
         next = page.next.filter(|next| *next > first);
