@@ -1,9 +1,10 @@
 //! `synod acl …`
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use clap::{Args, Subcommand};
+use synod_client_core::admin::Admin;
 use synod_wire::security::{Acl, CLUSTER_NAME, Operation, PatternType, Permission, ResourceType};
 
 use crate::access::admin_args::AdminArgs;
@@ -15,6 +16,7 @@ const EXAMPLES: &str = "\
 Examples:
   synod acl allow alice --producer --topic orders
   synod acl allow bob --consumer --topic orders --group billing
+  synod acl allow mailer --worker --queue emails
   synod acl allow CN=carol --operation read,describe --topic logs. --prefixed
   synod acl deny '*' --operation all --topic '*' --host 10.0.0.7
   synod acl list --topic orders
@@ -48,9 +50,31 @@ pub struct AddArgs {
     /// Use a consumer's operations: read and describe topics, and read groups
     #[arg(long, requires = "topic")]
     consumer: bool,
+    /// Queue that a role applies to, with its topics; may be repeated
+    #[arg(short, long, requires = "role", add = complete::groups())]
+    queue: Vec<String>,
+    #[command(flatten)]
+    roles: Roles,
     #[command(flatten)]
     admin: AdminArgs,
 }
+
+#[derive(Debug, Args)]
+#[group(id = "role", multiple = true, requires = "queue")]
+struct Roles {
+    /// Use the operations that send jobs to the queue
+    #[arg(long)]
+    sender: bool,
+    /// Use the operations that receive and acknowledge the queue's jobs
+    #[arg(long)]
+    worker: bool,
+    /// Use all operations on the queue: also create, change, redrive, purge and delete it
+    #[arg(long)]
+    operator: bool,
+}
+
+/// The topics of queues. A queue that is absent has the topic of its own name.
+pub(crate) type QueueTopics = BTreeMap<String, Vec<String>>;
 
 /// Arguments of `acl list`.
 #[derive(Debug, Args)]
@@ -129,8 +153,11 @@ pub(crate) async fn run(command: AclCommand) -> Result<(), Failure> {
 
 impl AddArgs {
     async fn add(&self, permission: Permission) -> Result<Vec<Acl>, Failure> {
-        let rules = self.rules(permission).map_err(Failure::Usage)?;
+        let mut queues = QueueTopics::new();
+        self.rules(permission, &queues).map_err(Failure::Usage)?;
         let admin = self.admin.admin().await?;
+        self.find_queues(&admin, &mut queues).await?;
+        let rules = self.rules(permission, &queues).map_err(Failure::Usage)?;
         admin.create_acls(&rules).await?;
         for topic in self.named.topic.iter().filter(|it| !self.named.prefixed && *it != "*") {
             crate::arguments::topic_names::warn_if_mistyped(admin.cluster(), topic).await;
@@ -138,7 +165,25 @@ impl AddArgs {
         Ok(rules)
     }
 
-    pub(crate) fn rules(&self, permission: Permission) -> Result<Vec<Acl>, String> {
+    /// Adds the topics that the named queues have in the cluster.
+    pub(crate) async fn find_queues(
+        &self,
+        admin: &Admin,
+        queues: &mut QueueTopics,
+    ) -> Result<(), Failure> {
+        for name in self.queue.iter().filter(|_| !self.named.prefixed) {
+            if let Some(queue) = admin.queue_definitions(Some(name)).await?.remove(name) {
+                queues.entry(name.clone()).or_default().extend(queue.job_topics().cloned());
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn rules(
+        &self,
+        permission: Permission,
+        queues: &QueueTopics,
+    ) -> Result<Vec<Acl>, String> {
         let principal =
             self.named.principal.as_ref().ok_or("specify the principal that the ACLs apply to")?;
         check_spaces(principal.split_once(':').map_or(principal, |(_, name)| name))?;
@@ -148,13 +193,18 @@ impl AddArgs {
         let user = principal.strip_prefix("User:").map(principal::to_store);
         let principal = user.map_or_else(|| principal.clone(), |name| format!("User:{name}"));
         let mut rules = Vec::new();
-        for (resource_type, pattern_type, name) in self.named.resources() {
+        let named = self.named.resources().into_iter();
+        let named = named.map(|resource| (resource, self.operations(resource.0, permission)));
+        let of_queues = self.queue_resources(queues).into_iter();
+        let of_queues =
+            of_queues.map(|resource| (resource, self.roles.operations(resource.0, permission)));
+        let of_queues = of_queues.filter(|(_, operations)| !operations.is_empty());
+        for ((resource_type, pattern_type, name), operations) in named.chain(of_queues) {
             check_spaces(name)?;
             // Such a rule would be taken, and never fit anything.
             if name.ends_with('*') && (name != "*" || self.named.prefixed) {
                 return Err(format!("'{name}': use '*' alone, or a prefix with --prefixed"));
             }
-            let operations = self.operations(resource_type, permission);
             if operations.is_empty() {
                 return Err(format!(
                     "specify the operations to {permission} on the {resource_type} with \
@@ -173,10 +223,25 @@ impl AddArgs {
         }
         if rules.is_empty() {
             return Err(
-                "specify a resource with --topic, --group, --transactional-id or --cluster".into(),
+                "specify a resource with --topic, --group, --queue, --transactional-id or --cluster".into(),
             );
         }
         Ok(rules)
+    }
+
+    fn queue_resources<'a>(
+        &'a self,
+        queues: &'a QueueTopics,
+    ) -> BTreeSet<(ResourceType, PatternType, &'a str)> {
+        let pattern = self.named.pattern();
+        let mut resources = BTreeSet::new();
+        for name in &self.queue {
+            let topics = queues.get(name).filter(|_| !self.named.prefixed);
+            let topics = topics.map_or(std::slice::from_ref(name), Vec::as_slice);
+            resources.extend(topics.iter().map(|topic| (ResourceType::Topic, pattern, &**topic)));
+            resources.insert((ResourceType::Group, pattern, &**name));
+        }
+        resources
     }
 
     fn operations(&self, on: ResourceType, permission: Permission) -> BTreeSet<Operation> {
@@ -192,6 +257,23 @@ impl AddArgs {
         let is_meant = |it: &&Operation| permission == Permission::Allow || **it != Describe;
         let of_roles = roles.into_iter().flatten().flatten().filter(is_meant);
         of_roles.chain(&self.named.operation).copied().collect()
+    }
+}
+
+impl Roles {
+    /// A denial leaves out what the roles share, and what only describes.
+    fn operations(&self, on: ResourceType, permission: Permission) -> BTreeSet<Operation> {
+        use Operation::{All, Describe, DescribeConfigs, Read, Write};
+        let (sender, worker): (&[_], &[_]) = match on {
+            ResourceType::Topic => (&[Write, Describe, DescribeConfigs], &[Read, Describe]),
+            _ => (&[Describe], &[Read, Describe, DescribeConfigs]),
+        };
+        let roles = [(self.sender, sender), (self.worker, worker), (self.operator, &[All][..])];
+        let operations = roles.into_iter().filter(|(is_set, _)| *is_set).flat_map(|(_, all)| all);
+        let is_meant = |operation: &&Operation| {
+            permission == Permission::Allow || ![Describe, DescribeConfigs].contains(operation)
+        };
+        operations.filter(is_meant).copied().collect()
     }
 }
 
@@ -224,8 +306,12 @@ impl Named {
         }
     }
 
+    fn pattern(&self) -> PatternType {
+        if self.prefixed { PatternType::Prefixed } else { PatternType::Literal }
+    }
+
     fn resources(&self) -> Vec<(ResourceType, PatternType, &str)> {
-        let pattern = if self.prefixed { PatternType::Prefixed } else { PatternType::Literal };
+        let pattern = self.pattern();
         let named = [
             (ResourceType::Topic, &self.topic),
             (ResourceType::Group, &self.group),

@@ -4,8 +4,8 @@ use synod_node::metadata::MetadataImage;
 use synod_node::metadata::queue::QueueImage;
 use synod_wire::jobs::JobError;
 use synod_wire::queues::{QueueDescription, QueueTopic, RecentWorker, TopicRole};
-use synod_wire::security::Operation::{Describe, DescribeConfigs};
-use synod_wire::security::ResourceType::Group;
+use synod_wire::security::Operation::{Describe, DescribeConfigs, Write};
+use synod_wire::security::ResourceType::{Group, Topic};
 
 use super::permissions::check;
 use crate::api::listing;
@@ -18,7 +18,11 @@ pub(super) async fn describe(
 ) -> Result<Vec<QueueDescription>, JobError> {
     let image = context.image();
     if let Some(name) = name {
-        check(context, &[(Describe, Group)], &name)?;
+        // A sender needs to find the topic, as the HTTP API does for it.
+        let mut topics = image.queue(&name).into_iter().flat_map(|queue| &queue.topics);
+        if !topics.any(|topic| context.may_also(Write, Topic, topic)) {
+            check(context, &[(Describe, Group)], &name)?;
+        }
         return Ok(Vec::from_iter(image.queue(&name).map(|it| description(context, &image, it))));
     }
     let context = context.clone();

@@ -92,5 +92,6 @@ fn acl_entry(acl: &Acl) -> Option<Value> {
     if acl.pattern_type == PatternType::Prefixed {
         entry["prefixed"] = true.into();
     }
-    (sections::acls(Table::try_from(&entry).ok()?).ok()? == [acl.clone()]).then_some(entry)
+    let (permission, args) = sections::acl_entry(Table::try_from(&entry).ok()?).ok()?;
+    (args.rules(permission, &Default::default()).ok()? == [acl.clone()]).then_some(entry)
 }

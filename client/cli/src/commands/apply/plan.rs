@@ -11,6 +11,7 @@ use synod_wire::schedule::TARGET;
 use synod_wire::security::{Acl, Escaped, Permission};
 
 use super::sections::Sections;
+use crate::commands::acl::QueueTopics;
 use crate::commands::group::config;
 use crate::commands::queue::configure::{self, DEAD_LETTER_ENABLE, DEAD_LETTER_TOPIC, NewQueue};
 use crate::commands::queue::needs;
@@ -58,6 +59,7 @@ impl Plan {
         prunes: bool,
     ) -> Result<Self, Failure> {
         let mut plan = Self::default();
+        let acls = wanted_acls(admin, &sections).await?;
         for queue in sections.queues {
             plan.add_queue(admin, queue, &mut wanted).await?;
         }
@@ -70,12 +72,12 @@ impl Plan {
         if prunes || !sections.quotas.is_empty() {
             plan.add_quotas(admin, sections.quotas, prunes).await?;
         }
-        let found = match sections.acls.is_empty() {
+        let found = match acls.is_empty() {
             true if prunes => acls_if_enabled(admin).await?,
             true => Vec::new(),
             false => admin.acls().await?,
         };
-        plan.add_acls(&BTreeSet::from_iter(found), &sections.acls, prunes);
+        plan.add_acls(&BTreeSet::from_iter(found), &acls, prunes);
         Ok(plan)
     }
 
@@ -270,6 +272,19 @@ impl fmt::Display for Plan {
             .try_for_each(|it| writeln!(f, "{}", Escaped(it)))?;
         writeln!(f, "changes: {}", self.change_count())
     }
+}
+
+/// A role covers the topics that its queue has now, and those that the file adds.
+async fn wanted_acls(admin: &Admin, sections: &Sections) -> Result<BTreeSet<Acl>, Failure> {
+    let declared = sections.queues.iter().filter(|queue| !queue.topics.is_empty());
+    let mut queues =
+        QueueTopics::from_iter(declared.map(|queue| (queue.group.clone(), queue.topics.clone())));
+    let mut acls = BTreeSet::new();
+    for (permission, args) in &sections.acls {
+        args.find_queues(admin, &mut queues).await?;
+        acls.extend(args.rules(*permission, &queues).map_err(Failure::Usage)?);
+    }
+    Ok(acls)
 }
 
 pub(super) async fn acls_if_enabled(admin: &Admin) -> Result<Vec<Acl>, Failure> {

@@ -1,12 +1,12 @@
 //! The queues, schemas, ACLs and quotas of a file. Their keys are the flags of the commands that
 //! create them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use clap::{Args, FromArgMatches};
 use synod_client_core::admin::QuotaEntity;
-use synod_wire::security::{Acl, Permission};
+use synod_wire::security::Permission;
 use toml::{Table, Value};
 
 use crate::commands::queue::configure::{CreateArgs, NewQueue};
@@ -15,15 +15,15 @@ use crate::commands::{acl, diagnostics, quota};
 
 const QUEUE_KEYS: &str = "topic partitions ordering max-deliveries lock-duration backoff \
     max-backoff dead-letter-topic no-dead-letters config";
-const ACL_KEYS: &str =
-    "operation producer consumer topic group transactional-id cluster prefixed host";
+const ACL_KEYS: &str = "operation producer consumer sender worker operator topic group queue \
+    transactional-id cluster prefixed host";
 const QUOTA_KEYS: &str = "for-user each-user for-client each-client for-ip each-ip";
 
 #[derive(Default)]
 pub(super) struct Sections {
     pub(super) queues: Vec<NewQueue>,
     pub(super) subjects: Vec<DeclaredSubject>,
-    pub(super) acls: BTreeSet<Acl>,
+    pub(super) acls: Vec<(Permission, acl::AddArgs)>,
     pub(super) quotas: BTreeMap<(QuotaEntity, String), f64>,
 }
 
@@ -56,7 +56,7 @@ impl Sections {
                 .push(subject.map_err(|why| format!("schema.{name}: {why}"))?.within(directory));
         }
         for (number, table) in (1..).zip(file.acl) {
-            all.acls.extend(acls(table).map_err(|why| format!("acl {number}: {why}"))?);
+            all.acls.push(acl_entry(table).map_err(|why| format!("acl {number}: {why}"))?);
         }
         for (number, table) in (1..).zip(file.quota) {
             all.add_quotas(table).map_err(|why| format!("quota {number}: {why}"))?;
@@ -81,13 +81,15 @@ impl Sections {
     }
 }
 
-pub(super) fn acls(mut table: Table) -> Result<Vec<Acl>, String> {
+/// It is valid, but the topics of its queues are not known yet.
+pub(super) fn acl_entry(mut table: Table) -> Result<(Permission, acl::AddArgs), String> {
     let (permission, principal) = match (table.remove("allow"), table.remove("deny")) {
         (Some(Value::String(name)), None) => (Permission::Allow, name),
         (None, Some(Value::String(name))) => (Permission::Deny, name),
         _ => return Err("expected one principal, as allow = 'NAME' or deny = 'NAME'".into()),
     };
-    arguments::<acl::AddArgs>(table, ACL_KEYS, vec![principal])?.rules(permission)
+    let args = arguments::<acl::AddArgs>(table, ACL_KEYS, vec![principal])?;
+    args.rules(permission, &acl::QueueTopics::new()).map(|_| (permission, args))
 }
 
 fn arguments<A: Args + FromArgMatches>(

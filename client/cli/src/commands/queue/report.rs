@@ -1,8 +1,11 @@
 //! Acknowledges a job that has ended, and reports what becomes of it.
 
+use std::cell::Cell;
+
 use serde::Serialize;
 use synod_client_core::admin::Admin;
 use synod_client_core::consumer::{Acknowledgement, ShareConsumer, ShareRecord};
+use synod_wire::ErrorCode;
 use synod_wire::jobs::{Command, Queue, UNLIMITED_DELIVERIES};
 
 use super::configure::DEAD_LETTER_TOPIC;
@@ -41,6 +44,8 @@ pub(super) struct Reporter<'a> {
     pub(super) group: &'a str,
     /// Whether the cluster puts a job's error into its dead letter.
     pub(super) notes_errors: bool,
+    /// Cleared by a denial, so that the audit log does not get one for each failed job.
+    pub(super) reads_configs: &'a Cell<bool>,
     pub(super) is_json: bool,
 }
 
@@ -104,7 +109,11 @@ impl Reporter<'_> {
     }
 
     async fn next(self, record: &ShareRecord, kind: Acknowledgement) -> Option<Next> {
-        let configs = self.admin.group_configs(self.group).await.ok()?;
+        self.reads_configs.get().then_some(())?;
+        let configs = self.admin.group_configs(self.group).await;
+        let code = configs.as_ref().err().and_then(|error| error.code());
+        self.reads_configs.set(code != Some(ErrorCode::GROUP_AUTHORIZATION_FAILED));
+        let configs = configs.ok()?;
         let config = |name| configs.iter().find(|it| it.name == name)?.value.as_ref();
         let limit: u16 = config("share.delivery.count.limit")?.parse().ok()?;
         let is_last =

@@ -88,7 +88,11 @@ async fn choose_topic(
     group: &str,
     wanted: Option<String>,
 ) -> Result<String, Failure> {
-    let all: BTreeSet<String> = topics::of(admin, group).await?;
+    // The definition needs no permission on the group.
+    let all: BTreeSet<String> = match admin.queue_definitions(Some(group)).await?.remove(group) {
+        Some(queue) => queue.job_topics().cloned().collect(),
+        None => topics::of(admin, group).await?,
+    };
     let sole = all.first().filter(|_| all.len() == 1).cloned();
     wanted.or(sole).filter(|topic| all.contains(topic)).ok_or_else(|| {
         let names = Vec::from_iter(all).join(", ");

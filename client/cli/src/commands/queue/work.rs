@@ -98,7 +98,15 @@ pub(super) async fn run(args: WorkArgs) -> Result<(), Failure> {
     let consumer = ShareConsumer::new(cluster.clone(), config)?;
     consumer.subscribe(topics.iter().map(String::as_str));
     let (kill, processes) = (CancellationToken::new(), Processes::new());
-    let reporter = Reporter { admin: &admin, consumer: &consumer, group, notes_errors, is_json };
+    let reads_configs = &std::cell::Cell::new(true);
+    let reporter = Reporter {
+        admin: &admin,
+        consumer: &consumer,
+        group,
+        notes_errors,
+        reads_configs,
+        is_json,
+    };
     let result = tokio::select! {
         result = Worker::new(&args, topics, reporter, &processes, &kill).run() => result,
         never = processes.reap_orphans() => match never {},
