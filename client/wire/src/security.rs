@@ -288,6 +288,17 @@ pub struct ScramCredential {
     pub server_key: Vec<u8>,
 }
 
+/// An operation of OperateCluster, with which `apply` finds out whether a password has changed.
+#[doc(hidden)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PasswordCommand {
+    /// The response lists the mechanism, the salt and the iterations of each credential.
+    DescribeSalts { user: String },
+    /// The response is whether the user has exactly these.
+    CompareCredentials { user: String, credentials: Vec<ScramCredential> },
+}
+
 impl fmt::Debug for ScramCredential {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ScramCredential")

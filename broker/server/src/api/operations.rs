@@ -19,8 +19,8 @@ use super::cluster::{
 };
 use super::queues::{commands, definitions};
 use super::schemas;
-use super::security::access_keys;
 use super::security::alter_security::{Refusal, check_cluster, invalid};
+use super::security::{access_keys, passwords};
 use super::topics::deleted_topics;
 use crate::context::Context;
 
@@ -122,6 +122,10 @@ static OPERATIONS: &[Operation] = operations! {
         "list_access_keys": DescribeCluster, Reads, Audit::None;
         "create_access_key": AlterCluster, Changes, Audit::Outcome;
         "delete_access_key": AlterCluster, Changes, Audit::Outcome;
+    }
+    passwords::handle {
+        "describe_salts": AlterCluster, Reads, Audit::None;
+        "compare_credentials": AlterCluster, Reads, Audit::None;
     }
     // Alter on the cluster includes changing the ACLs, so a restore gives no further access.
     backups::handle {
@@ -268,6 +272,7 @@ mod tests {
             variants::<mirror::MirrorCommand>(),
             variants::<mirror::SourceQuery>(),
             variants::<queues::QueueCommand>(),
+            variants::<synod_wire::security::PasswordCommand>(),
             variants::<synod_registry::Command>(),
             ["activity", "list_connections", "tiered_sizes"].map(String::from).into(),
         ]

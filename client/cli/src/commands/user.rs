@@ -228,7 +228,7 @@ async fn last_deleted(admin: &Admin, names: &[String]) -> Option<&'static str> {
 }
 
 /// The setting `super.users` of the controller, which is alive if users can be deleted.
-async fn super_users(admin: &Admin) -> Option<String> {
+pub(crate) async fn super_users(admin: &Admin) -> Option<String> {
     let broker = ConfigResource::Broker(admin.describe_cluster().await.ok()?.controller?);
     let entries = admin.describe_config(&broker).await.ok()?;
     entries.into_iter().find(|entry| entry.name == "super.users")?.value

@@ -3,6 +3,7 @@
 mod export;
 mod plan;
 mod sections;
+mod users;
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -14,7 +15,7 @@ use sections::Sections;
 
 use super::topic::apply::{check_confirmation, read};
 use crate::access::admin_args::AdminArgs;
-use crate::terminal::output::{Failure, all_well, conclude, print};
+use crate::terminal::output::{Failure, all_well, complain, conclude, print};
 use crate::terminal::prompt;
 
 /// Arguments of `apply`.
@@ -28,6 +29,8 @@ Example file:
   max-deliveries = 3
   [schema.orders-value]
   file = 'order.avsc'
+  [user.alice]
+  password-file = 'alice.txt'
   [[acl]]
   allow = 'alice'
   producer = true
@@ -44,7 +47,7 @@ pub struct ApplyCommand {
     /// Show and validate the changes without applying them
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
-    /// Also delete the ACLs and quotas that are not in the file
+    /// Also delete the ACLs and quotas that are not in the file, and the users if it has any
     #[arg(long)]
     prune: bool,
     /// Print the cluster's current state as such a file
@@ -67,7 +70,7 @@ impl ApplyCommand {
 async fn run(args: ApplyCommand) -> Result<(), Failure> {
     let Some(path) = &args.file else { return export::run(&args.admin).await };
     check_confirmation(path, !args.dry_run && !args.yes)?;
-    let (topics, text) = read(path, &["queue", "schema", "acl", "quota"])?;
+    let (topics, text) = read(path, &["queue", "schema", "user", "acl", "quota"])?;
     let directory = Path::new(path).parent().unwrap_or(Path::new(""));
     let sections = Sections::parse(&text, directory)
         .map_err(|why| Failure::usage(format!("{path}: {why}")))?;
@@ -77,6 +80,7 @@ async fn run(args: ApplyCommand) -> Result<(), Failure> {
     }
     let admin = args.admin.admin().await?;
     let mut plan = Plan::new(&admin, topics, sections, args.prune).await?;
+    plan.warnings.iter().for_each(|warning| complain(&format!("warning: {warning}")));
     if !args.admin.json {
         print(&plan.to_string())?;
     }

@@ -11,6 +11,7 @@ use synod_wire::schedule::TARGET;
 use synod_wire::security::{Acl, Escaped, Permission};
 
 use super::sections::Sections;
+use super::users::{self, UserChange};
 use crate::commands::acl::QueueTopics;
 use crate::commands::group::config;
 use crate::commands::queue::configure::{self, DEAD_LETTER_ENABLE, DEAD_LETTER_TOPIC, NewQueue};
@@ -29,6 +30,8 @@ pub(super) struct Plan {
     topics: Vec<Step>,
     /// In their order of execution, which follows the topics.
     changes: Vec<Change>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) warnings: Vec<String>,
     pub(super) applied: bool,
 }
 
@@ -49,6 +52,7 @@ enum Work {
     Quota(QuotaEntity, String, Option<f64>),
     AddAcls(Vec<Acl>),
     DeleteAcls(Vec<Acl>),
+    User(UserChange),
 }
 
 impl Plan {
@@ -77,7 +81,14 @@ impl Plan {
             true => Vec::new(),
             false => admin.acls().await?,
         };
+        let users = users::changes(admin, &sections.users, prunes).await?;
+        plan.warnings = users::unknown(admin, &acls, &users).await;
         plan.add_acls(&BTreeSet::from_iter(found), &acls, prunes);
+        // After the ACLs, so that a new user never has more access than the file gives it.
+        for change in users {
+            let error = change.error();
+            plan.add(vec![change.diff()], Work::User(change), error);
+        }
         Ok(plan)
     }
 
@@ -257,6 +268,7 @@ impl Work {
             Self::Quota(entity, key, value) => admin.alter_quotas(entity, &[(key, *value)]).await?,
             Self::AddAcls(acls) => admin.create_acls(acls).await?,
             Self::DeleteAcls(acls) => admin.delete_acls(acls).await?,
+            Self::User(change) => change.run(admin).await?,
         }
         Ok(())
     }

@@ -1,5 +1,5 @@
-//! The queues, schemas, ACLs and quotas of a file. Their keys are the flags of the commands that
-//! create them.
+//! The queues, schemas, users, ACLs and quotas of a file. Their keys are the flags of the commands
+//! that create them.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -9,6 +9,7 @@ use synod_client_core::admin::QuotaEntity;
 use synod_wire::security::Permission;
 use toml::{Table, Value};
 
+use super::users::WantedUser;
 use crate::commands::queue::configure::{CreateArgs, NewQueue};
 use crate::commands::schema::declared::{self, DeclaredSubject};
 use crate::commands::{acl, diagnostics, quota};
@@ -23,6 +24,7 @@ const QUOTA_KEYS: &str = "for-user each-user for-client each-client for-ip each-
 pub(super) struct Sections {
     pub(super) queues: Vec<NewQueue>,
     pub(super) subjects: Vec<DeclaredSubject>,
+    pub(super) users: Vec<WantedUser>,
     pub(super) acls: Vec<(Permission, acl::AddArgs)>,
     pub(super) quotas: BTreeMap<(QuotaEntity, String), f64>,
 }
@@ -32,6 +34,7 @@ pub(super) struct Sections {
 struct File {
     queue: BTreeMap<String, Table>,
     schema: BTreeMap<String, Table>,
+    user: BTreeMap<String, Table>,
     acl: Vec<Table>,
     quota: Vec<Table>,
 }
@@ -40,7 +43,8 @@ impl Sections {
     /// Paths in the text are relative to `directory`.
     pub(super) fn parse(text: &str, directory: &Path) -> Result<Self, String> {
         let file: File = toml::from_str(text).or(Err(
-            "write the sections as [queue.NAME], [schema.SUBJECT], [[acl]] and [[quota]]",
+            "write the sections as [queue.NAME], [schema.SUBJECT], [user.NAME], [[acl]] and \
+             [[quota]]",
         ))?;
         let mut all = Self::default();
         for (name, table) in file.queue {
@@ -55,6 +59,10 @@ impl Sections {
             all.subjects
                 .push(subject.map_err(|why| format!("schema.{name}: {why}"))?.within(directory));
         }
+        for (name, table) in file.user {
+            let user = WantedUser::read(&name, table, directory);
+            all.users.push(user.map_err(|why| format!("user.{name}: {why}"))?);
+        }
         for (number, table) in (1..).zip(file.acl) {
             all.acls.push(acl_entry(table).map_err(|why| format!("acl {number}: {why}"))?);
         }
@@ -65,7 +73,8 @@ impl Sections {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.queues.len() + self.subjects.len() + self.acls.len() + self.quotas.len() == 0
+        let Self { queues, subjects, users, acls, quotas } = self;
+        queues.len() + subjects.len() + users.len() + acls.len() + quotas.len() == 0
     }
 
     fn add_quotas(&mut self, mut table: Table) -> Result<(), String> {
