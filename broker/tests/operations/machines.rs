@@ -5,7 +5,7 @@ use std::process::Output;
 use crate::support::namespaces;
 
 /// Runs a script in new namespaces, which end with it, together with all its processes.
-pub(super) fn on_machines(script: &str) {
+pub(crate) fn on_machines(script: &str) {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let mut shell = namespaces::bash(&format!("{}\n{script}", include_str!("machines.sh")));
     let output = shell.current_dir(&directory).env("HOME", directory.path()).output();

@@ -45,11 +45,15 @@ tls:
   # Empty if the secret has no CA certificate.
   ca: ca.crt
 
-# TLS for the console, the HTTP API and the metrics, with the certificate of `tls`.
+# SASL on all listeners, and ACLs. The secret's key "password" has that of the super user "admin".
+admin:
+  secretName: ""
+
+# The HTTP port inherits `tls`, unless config.open_ports names it. true: it has TLS even then.
 http:
   tls: false
 
-# The KV store on port 2379 of both Services. With TLS or SASL, also set config.kv.protocol.
+# The KV store on port 2379 of both Services.
 kv:
   enabled: false
 
@@ -81,7 +85,7 @@ backup:
 # For example, the cloud role of a workload identity.
 serviceAccountAnnotations: {}
 
-# A second listener, named EXTERNAL, for clients outside Kubernetes.
+# A second listener, named EXTERNAL, for clients outside Kubernetes. It needs authentication.
 external:
   # HOST:PORT of broker 0, 1, 2 and so on. Each address gets a Service with that port.
   addresses: []

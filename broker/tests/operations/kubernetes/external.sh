@@ -1,5 +1,6 @@
 kubernetes --feature-gates=PodTopologyLabelsAdmission=true
 manual TLS
+manual Users
 # Kubernetes 1.35 has that feature by default, and the chart then uses it.
 echo 'rack: {source: pod}' >>tls.yaml
 manual 'External clients'
@@ -17,7 +18,7 @@ kubectl rollout status statefulset/synod
 verify
 
 helm template other deploy/helm/synod --set 'external.addresses={a:31000,a:31001,a:31002}' \
-    --set external.type=NodePort | kubectl create --dry-run=server -f - >/dev/null
+    --set external.type=NodePort,config.open_ports=external | kubectl create --dry-run=server -f - >/dev/null
 
 manual 'Run a single broker' 1
 echo kept | kubectl exec -i small-synod-0 -- synod produce before

@@ -1,7 +1,7 @@
 //! The Helm chart and the commands of `docs/kubernetes.md`, against a real control plane and with
 //! real brokers. See `control_plane.sh`.
 
-mod values;
+pub(crate) mod values;
 
 use super::machines::on_machines;
 use crate::interop::install;

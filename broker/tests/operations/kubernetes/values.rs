@@ -20,7 +20,7 @@ fn helm(args: &[&str], values: &str) -> Result<String, String> {
 }
 
 /// `template` does not connect to a cluster.
-fn render(version: &str, values: &str) -> Result<String, String> {
+pub(crate) fn render(version: &str, values: &str) -> Result<String, String> {
     helm(&["template", "--kube-version", version, "synod"], values)
 }
 
@@ -39,7 +39,13 @@ fn settings(manifests: &str) -> Config {
 #[test]
 #[ignore = "interop: needs Helm"]
 fn valid_values_lint_and_render_settings_that_the_broker_accepts() {
-    let node_port = "{replicas: 1, external: {type: NodePort, addresses: ['[::1]:31000']}}";
+    let node_port = "{replicas: 1, external: {type: NodePort, addresses: ['[::1]:31000']},
+        config: {open_ports: [EXTERNAL]}}";
+    let https = "{http: {tls: true}, tls: {secretName: a}, peerTls: {secretName: a}}";
+    let public = "{tls: {secretName: public, ca: ''}, config: {open_ports: peer}}";
+    let admin = "{admin: {secretName: a}, peerTls: {secretName: b}}";
+    let mutual = "{replicas: 1, external: {addresses: ['a:1']}, tls: {secretName: a},
+        peerTls: {secretName: a}, config: {tls: {client_auth: required}}}";
     let backups = "{objectStore: {url: 's3://a/b', secretName: keys}, backup: {interval: 1h}}";
     let extra = "{extraVolumes: [{name: v, emptyDir: {}}], extraEnv: [{name: E, value: e}],
         extraVolumeMounts: [{name: v, mountPath: /v}]}";
@@ -52,11 +58,13 @@ fn valid_values_lint_and_render_settings_that_the_broker_accepts() {
         ("1.34.0", extra, "- mountPath: /v\n", "2379"),
         ("1.34.0", extra, "- name: E\n", "HTTPS"),
         ("1.34.0", "kv: {enabled: true}", "port: 2379, targetPort: kv", "HTTPS"),
-        ("1.34.0", "{http: {tls: true}, tls: {secretName: a}}", "scheme: HTTPS}", "port: http}"),
+        ("1.34.0", https, "scheme: HTTPS}", "port: http}"),
         ("1.34.0", "replicas: 2", "--join=1@synod-1.", ",1@synod-1."),
         ("1.34.0", "replicas: 9", ",2@synod-2.", "3@"),
         ("1.34.0", node_port, "nodePort: 31000", "LoadBalancer"),
-        ("1.34.0", "tls: {secretName: public, ca: ''}", "protocol=SSL", "ca_file"),
+        ("1.34.0", public, "protocol=SSL", "ca_file"),
+        ("1.35.0", admin, "protocol=SASL_PLAINTEXT", "- name: rack"),
+        ("1.34.0", mutual, "LoadBalancer", "SASL"),
         ("1.34.0", "peerTls: {secretName: private}", "peers.tls=require", "protocol=SSL"),
         ("1.34.0", "{listenHost: '[::]', nodeSelector: {disk: ssd}}", "disk: ssd", "0.0.0.0"),
     ] {
@@ -101,7 +109,17 @@ fn invalid_values_are_rejected_by_name() {
         ("peerTls: {secretName: a, ca: ''}", "/peerTls/ca"),
         ("external: {addresses: [a, b, c]}", "/external/addresses/0"),
         ("external: {addresses: ['a:1', 'b:1', 'a:1']}", "/external/addresses"),
-        ("external: {addresses: ['a:1', 'b:1']}", "an address for each of the 3 replicas"),
+        (
+            "{external: {addresses: ['a:1', 'b:1']}, config: {open_ports: external}}",
+            "an address for each of the 3 replicas",
+        ),
+        ("external: {addresses: ['a:1', 'b:1', 'c:1']}", "set config.open_ports: \"external\""),
+        ("tls: {secretName: a}", "the peer port does not require TLS"),
+        (
+            "{replicas: 1, external: {addresses: ['a:1']}, peerTls: {secretName: a},
+              config: {listener.external.protocol: SASL_PLAINTEXT, open_ports: http}}",
+            "set config.open_ports: \"http,internal\"",
+        ),
         ("config: {node_id: 1}", "config.node_id cannot be set"),
         ("config: {http: {tls: true}}", "config.http.tls cannot be set"),
     ] {

@@ -24,7 +24,8 @@
 {{- $brokers = append $brokers (printf "%d@%s-%d.%s:9192" $id (include "synod.name" $) $id $domain) }}
 {{- end }}
 {{- $host := .Values.listenHost }}
-{{- $protocol := ternary "SSL" "PLAINTEXT" (not (empty .Values.tls.secretName)) -}}
+{{- $protocol := ternary "SSL" "PLAINTEXT" (not (empty .Values.tls.secretName)) }}
+{{- if (.Values.admin).secretName }}{{ $protocol = print "SASL_" $protocol }}{{ end -}}
 - --node-id=$(POD_INDEX)
 {{- if eq (include "synod.initialBrokers" .) "3" }}
 - --cluster={{ join "," $brokers }}
@@ -49,6 +50,9 @@
 {{- include "synod.tlsArgs" (list "peers" .Values.peerTls) }}
 {{- if .Values.peerTls.secretName }}
 - --set=peers.tls=require
+{{- end }}
+{{- if (.Values.admin).secretName }}
+- --set=acl.super_users=User:admin
 {{- end }}
 {{- if (.Values.http).tls }}
 {{- if not .Values.tls.secretName }}{{ fail "http.tls needs tls.secretName" }}{{ end }}
@@ -86,7 +90,7 @@
 
 {{/* Takes a prefix and a map of settings, which may be nested. */}}
 {{- define "synod.configArgs" -}}
-{{- $reserved := "^(node.id|data.dir|cluster|join|listen|advertise|listeners|peer.(listen|advertise)|http.(listen|tls|token_file))$" }}
+{{- $reserved := "^(node.id|data.dir|cluster|join|listen|advertise|listeners|peer.(listen|advertise)|http.(listen|tls))$" }}
 {{- $prefix := first . }}
 {{- range $name, $value := last . }}
 {{- $key := print $prefix $name }}

@@ -1,7 +1,9 @@
 {{- $name := include "synod.name" . }}
 {{- $rackSource := include "synod.rackSource" . }}
 {{- $image := printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) }}
-{{- $secrets := dict "tls" .Values.tls.secretName "peers" .Values.peerTls.secretName "object-store" (.Values.objectStore).secretName -}}
+{{- include "synod.checkPorts" . }}
+{{- $admin := (.Values.admin).secretName }}
+{{- $secrets := dict "admin" $admin "tls" .Values.tls.secretName "peers" .Values.peerTls.secretName "object-store" (.Values.objectStore).secretName -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -46,8 +48,24 @@ spec:
           labelSelector:
             matchLabels: {{- include "synod.selector" $ | nindent 14 }}
         {{- end }}
-      {{- if eq $rackSource "node" }}
+      {{- if or $admin (eq $rackSource "node") }}
       initContainers:
+      {{- end }}
+      {{- if $admin }}
+        # The broker gives the user this password at its next startup.
+        - name: admin
+          image: {{ $image | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command: [synod, user, create, admin]
+          args: [--data-dir=/var/lib/synod/data, --new-password-file=/etc/synod/admin/password]
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/synod}
+            - {name: admin, mountPath: /etc/synod/admin, readOnly: true}
+      {{- end }}
+      {{- if eq $rackSource "node" }}
         - name: rack
           image: {{ $image | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
@@ -90,6 +108,10 @@ spec:
               value: /etc/synod/tls/{{ replace "{id}" "$(POD_INDEX)" .Values.tls.ca }}
             {{- else if .Values.tls.secretName }}
             - {name: SYNOD_CLIENT_TLS, value: "true"}
+            {{- end }}
+            {{- if $admin }}
+            - {name: SYNOD_CLIENT_USER, value: admin}
+            - {name: SYNOD_CLIENT_PASSWORD_FILE, value: /etc/synod/admin/password}
             {{- end }}
             {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
