@@ -1,6 +1,8 @@
 //! Tokens shaped like those of real providers, in the console, the HTTP API and SASL.
 
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
@@ -10,6 +12,7 @@ use tempfile::TempDir;
 use super::http::{Http, Reply};
 use super::provider::{Account, Provider, parameter};
 use super::scene::eventually;
+use crate::security::site::Site;
 use crate::support::broker::Broker;
 use crate::support::cli::{feed, printed, run};
 
@@ -31,7 +34,7 @@ impl Setup {
         let settings = format!(
             "listener.sso.address=127.0.0.1:0 listener.sso.protocol=SASL_PLAINTEXT shards=1 \
              sasl.mechanisms=OAUTHBEARER {audience} oauth.issuer={} oauth.groups_claim=groups \
-             console.oidc_client_id=synod groups.offsets_partitions=1 {settings}",
+             console.oidc_client_id=synod open_ports=sso groups.offsets_partitions=1 {settings}",
             provider.url
         );
         let args = settings.split_whitespace().chain([&*jwks]).flat_map(|it| ["--set", it]);
@@ -191,14 +194,57 @@ fn unverified_address_or_missing_required_claim_is_rejected_without_acls() {
     assert!(!setup.broker.stderr().contains("every account"));
 }
 
+/// A reverse proxy that serves the console below `/synod`, and reaches the broker over TLS. Each
+/// request has a connection of its own, and seems to come from `caller`.
+fn proxy(site: Arc<Site>, target: &str, caller: &'static str) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = listener.local_addr().expect("an address").to_string();
+    let target = target.to_owned();
+    std::thread::spawn(move || {
+        for client in listener.incoming().flatten() {
+            let lines = BufReader::new(&client).lines().map_while(Result::ok);
+            let head = Vec::from_iter(lines.take_while(|line| !line.is_empty())).join("\r\n");
+            let head = head.replacen(" /synod/", " /", 1);
+            let mut broker = site.dial(&target, None);
+            write!(broker, "{head}\r\nx-forwarded-for: {caller}\r\n\r\n").expect("a request");
+            // The broker may close the connection without TLS's own notice.
+            let _ = std::io::copy(&mut broker, &mut &client);
+        }
+    });
+    address
+}
+
 #[test]
-fn startup_log_and_doctor_warn_if_every_account_has_full_access() {
-    let setup = Setup::start("");
-    let port = setup.broker.http().rsplit(':').next().unwrap();
-    let doctor = run(&setup.broker, &["doctor", "--http-port", port]).stdout;
-    for text in [setup.broker.stderr(), String::from_utf8(doctor).unwrap()] {
-        assert!(text.contains("listener SSO gives every account of oauth.issuer"), "{text}");
-    }
+fn sign_on_works_through_a_proxy_and_tls_and_acls_see_each_address_of_the_session() {
+    let site = Arc::new(Site::new());
+    let files = site.path("tls/node-1").display().to_string();
+    let setup = Setup::with_acls(&format!(
+        "http.tls=true tls.certificate={files}.pem tls.key={files}.key console.proxies=127.0.0.1 \
+         console.url=https://example.test/synod/console/"
+    ));
+    setup.admin("acl deny * --operation read --topic salaries --host 192.0.2.2");
+    *setup.provider.account() = account(json!({"groups": []}), Value::Null);
+    let [office, cafe] =
+        ["192.0.2.1", "192.0.2.2"].map(|caller| proxy(site.clone(), setup.broker.http(), caller));
+    let cookie = |reply: &Reply| reply.header("set-cookie").expect("a cookie").to_owned();
+    let with = |address: &str, cookie: &str| {
+        // The name of a cookie has the port of the proxy.
+        let port = |address: &str| format!("_{}=", address.rsplit(':').next().unwrap());
+        let pair = cookie.split(';').next().unwrap().replace(&port(&office), &port(address));
+        Http::new(address).with("cookie", &pair)
+    };
+
+    assert_eq!(Http::new(&office).get(&format!("/synod{RECORDS}")).status, 401);
+    let begun = Http::new(&office).get("/synod/console/oidc-login");
+    let url = begun.header("location").expect("a redirect");
+    assert!(parameter(url, "redirect_uri").contains("example.test%2Fsynod%2Fconsole"), "{url}");
+    let query = format!("code={}&state={}", parameter(url, "nonce"), parameter(url, "state"));
+    let callback = format!("/synod/console/oidc-callback?{query}");
+    let session = cookie(&with(&office, &cookie(&begun)).get(&callback));
+    assert!(session.ends_with("; Secure"), "{session}");
+    let read = |address| with(address, &session).get(&format!("/synod{RECORDS}")).status;
+    assert_eq!([read(&office), read(&cafe), read(&office)], [200, 403, 200]);
+    assert_eq!(Http::new(setup.broker.http()).get(RECORDS).status, 400);
 }
 
 #[test]

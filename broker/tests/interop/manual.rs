@@ -58,13 +58,13 @@ struct Page {
 }
 
 /// A fenced block.
-pub(super) struct Block {
+pub(crate) struct Block {
     /// Number of the line with the opening fence.
     pub(super) line: usize,
     pub(super) language: String,
     /// What follows `test:` in the comment before the block.
     pub(super) test: Option<String>,
-    pub(super) text: String,
+    pub(crate) text: String,
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn pages() -> Vec<Page> {
     files("md").into_iter().map(|(path, text)| Page { path, blocks: blocks(&text) }).collect()
 }
 
-pub(super) fn blocks(page: &str) -> Vec<Block> {
+pub(crate) fn blocks(page: &str) -> Vec<Block> {
     let (mut blocks, mut previous) = (Vec::new(), "");
     let mut lines = (1..).zip(page.lines());
     while let Some((line, content)) = lines.next() {

@@ -21,7 +21,7 @@ pub(crate) mod install;
 mod kcat;
 mod libraries;
 pub(crate) mod life;
-mod manual;
+pub(crate) mod manual;
 mod matrix;
 mod members;
 mod mid_rebalance;

@@ -23,12 +23,11 @@ const LOG: &str = "__synod_kv";
 const RULES: &str = "kv_listen=127.0.0.1:0 acl.enabled=true acl.super_users=User:ANONYMOUS";
 
 #[test]
-fn a_closed_cluster_gets_no_open_port_unasked() {
+fn port_inherits_the_protocol_of_the_listeners() {
     let site = Site::new();
-    for closed in ["acl.enabled=true", "listeners=SASL_SSL://127.0.0.1:0"] {
-        let refusal = site.try_start(&format!("kv_listen=127.0.0.1:0 {closed}")).expect_err(closed);
-        assert!(refusal.stderr.contains("kv.protocol"), "{}", refusal.stderr);
-    }
+    let broker = site.start("kv_listen=127.0.0.1:0 listeners=SASL_SSL://127.0.0.1:0");
+    let get = format!("synod kv get a --endpoints https://{} --tls-ca tls/ca.pem", broker.kv());
+    assert!(site.run(&format!("! {get} 2>&1")).contains("requires a user and a password"));
 }
 
 #[test]

@@ -116,16 +116,21 @@ async fn the_http_port_asks_for_tls_and_a_token() {
     let broker = site.start("http.tls=true http.token_file=~tokens");
     let status =
         |path, token| http_get(site.dial(broker.http(), None), path, token)[9..12].to_owned();
-    for path in ["/", "/metrics", "/readyz"] {
+    for path in ["/", "/metrics"] {
         assert_eq!(
             ["one", "two", "on", ""].map(|it| status(path, it)),
             ["200", "200", "401", "401"]
         );
     }
-    assert_eq!(status("/healthz", ""), "200");
-    assert!(
-        !http_get(TcpStream::connect(broker.http()).unwrap(), "/metrics", "one").contains("HTTP")
-    );
+    let plain = |path| http_get(TcpStream::connect(broker.http()).unwrap(), path, "one");
+    for probe in ["/healthz", "/readyz"] {
+        assert_eq!([&status(probe, ""), &plain(probe)[9..12]], ["200", "200"]);
+    }
+    assert!(!http_get(site.dial(broker.http(), None), "/readyz", "").ends_with("ready\n"));
+    assert!(http_get(site.dial(broker.http(), None), "/readyz", "one").ends_with("ready\n"));
+    for path in ["/", "/metrics", "/console/", "/api/v1/topics"] {
+        assert!(plain(path).ends_with("use https\n"), "{path}");
+    }
     site.write("tokens", "three");
     until("the new token", async || status("/", "three") == "200").await;
     assert_eq!(status("/", "one"), "401");

@@ -3,8 +3,10 @@
 use synod_client::admin::{Admin, ConfigChange, ConfigResource};
 use synod_client::{ClientConfig, Cluster};
 
+use super::cli::fails;
 use super::site::{Site, connect, until};
 use crate::support::broker::Broker;
+use crate::support::issuer::Issuer;
 
 #[tokio::test]
 async fn connection_limits_that_are_accepted_take_effect() {
@@ -34,24 +36,24 @@ async fn connection_limits_that_are_accepted_take_effect() {
 }
 
 #[test]
-fn startup_log_and_doctor_name_every_less_protected_port() {
+fn config_check_prints_the_line_that_opens_the_ports_and_doctor_lists_them() {
     let site = Site::new();
-    let broker = site.start(
-        "listeners=SASL_SSL://127.0.0.1:0 kv_listen=127.0.0.1:0 kv.protocol=SSL http.token_file=~password",
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/synod.toml");
+    let check = format!(
+        "synod config check -c {sample} --set tls.certificate=tls/node-1.pem \
+         --set listener.sasl_ssl.address=0.0.0.0:9093"
     );
-    let findings = site.doctor(&format!("-b {}", broker.kafka()));
-    let reports = [(broker.stderr(), "WARN", "127.0.0.1:0"), (findings, "warning", "127.0.0.1")];
-    for (text, level, address) in reports {
-        let named = text.lines().filter(|line| line.contains("unlike other ports"));
-        assert_eq!(named.filter(|line| line.contains(level)).count(), 4, "{text}");
-        for (port, lacking) in [
-            ("listener PLAINTEXT", "TLS or authentication"),
-            ("the KV port", "authentication"),
-            ("the peer port", "TLS or authentication"),
-            ("the HTTP port", "TLS"),
-        ] {
-            let sentence = format!("{port} on {address} does not require {lacking},");
-            assert!(text.contains(&sentence), "{sentence}\n{text}");
-        }
+    fails(&site, &check, 2, "To permit this on purpose, set: open_ports = \"PLAINTEXT\"\n");
+    site.run(&format!("{check} --set open_ports=PLAINTEXT"));
+
+    let issuer = Issuer::new().publish(&site.path("")).join(" ");
+    let oauth = format!("listeners=SASL_SSL://127.0.0.1:0 sasl.mechanisms=OAUTHBEARER {issuer}");
+    let remote = "oauth.required_claims=roles oauth.jwks=http://keys.invalid";
+    for (settings, gap) in [("", "gives every account"), (remote, "fetches oauth.jwks without TLS")]
+    {
+        let settings = format!("{oauth} {settings}");
+        assert!(site.try_start(&settings).unwrap_err().stderr.contains(gap));
+        let broker = site.start(&format!("{settings} open_ports=sasl_ssl"));
+        assert!(site.doctor(&format!("-b {}", broker.kafka())).contains(gap));
     }
 }

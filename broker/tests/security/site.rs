@@ -93,7 +93,7 @@ impl Site {
     }
 
     /// A bare connection under TLS, which may show `NAME.pem`.
-    pub(super) fn dial(&self, address: &str, name: Option<&str>) -> impl Read + Write + use<> {
+    pub(crate) fn dial(&self, address: &str, name: Option<&str>) -> impl Read + Write + use<> {
         let file = |name: &str, ending| self.read(&format!("{name}.{ending}")).into_bytes();
         let dial = || -> Result<_, Box<dyn std::error::Error>> {
             let builder = rustls::ClientConfig::builder_with_provider(provider())

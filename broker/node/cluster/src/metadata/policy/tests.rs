@@ -1,7 +1,9 @@
 use super::*;
+use crate::config::AclConfig;
 use crate::kafka_config::topic_config_table::topic_key;
 use crate::metadata::cordon::{DRAINED, flag};
 use crate::metadata::{IncarnationId, LEVEL};
+use crate::security::Change;
 
 const RETENTION: &str = "topic_defaults.retention.ms";
 const HOUR: &str = "3600000";
@@ -123,12 +125,77 @@ fn brokers_that_disagree_permit_only_what_all_of_them_permit() {
 fn built_in_values_are_those_of_the_configuration_and_the_topic_settings() {
     let mut config = Config::of_a_cluster();
     config.derive_defaults(|_| true);
-    let declared = declarations(&config);
+    let mut declared = declarations(&config);
+    declared.insert("acl.allow_if_no_acl_found".into(), config.acl.allow_without_rules.to_string());
     for key in &POLICY_KEYS {
         let expected = match key.topic_setting() {
             Some(name) => topic_key(name).unwrap().default,
             None => &declared[key.setting],
         };
         assert_eq!(key.built_in, expected, "{}", key.setting);
+    }
+}
+
+const NO_ACLS: AclConfig =
+    AclConfig { enabled: false, super_users: Vec::new(), allow_without_rules: false };
+
+fn enforcing<'a>(super_users: &'a str, allows: &'a str) -> [(&'a str, &'a str); 3] {
+    [
+        ("acl.enabled", "true"),
+        ("acl.super_users", super_users),
+        ("acl.allow_if_no_acl_found", allows),
+    ]
+}
+
+#[test]
+fn broker_without_acl_settings_inherits_what_all_enforcing_brokers_permit() {
+    let mut cluster = Cluster::new();
+    cluster.start(1, &[]);
+    assert!(!cluster.0.enforces_acls(&NO_ACLS));
+    cluster.start(2, &enforcing("User:CN=a,O=b;User:ANONYMOUS", "true"));
+    assert!(cluster.0.enforces_acls(&NO_ACLS) && cluster.0.allows_without_acls(&NO_ACLS));
+    assert!(cluster.0.is_super_user(&NO_ACLS, "User:ANONYMOUS"));
+    cluster.start(3, &enforcing("User:CN=a,O=b", "false"));
+    assert!(cluster.0.is_super_user(&NO_ACLS, "User:CN=a,O=b"));
+    assert!(!cluster.0.is_super_user(&NO_ACLS, "User:ANONYMOUS"));
+    let lenient = AclConfig { enabled: true, allow_without_rules: true, ..NO_ACLS };
+    assert!(!cluster.0.allows_without_acls(&lenient));
+}
+
+#[test]
+fn protection_changes_only_when_all_brokers_have_changed() {
+    let mut cluster = Cluster::new();
+    cluster.start(1, &[]);
+    cluster.start(2, &[]);
+    for (broker, declared, expected) in [
+        (1, Some("true"), false),
+        (2, Some("true"), true),
+        (3, None, true),
+        (1, Some("false"), true),
+        (2, Some("false"), true),
+        (3, Some("false"), false),
+    ] {
+        cluster.start(broker, &Vec::from_iter(declared.map(|value| ("listeners.tls", value))));
+        assert_eq!(cluster.0.protection().tls, expected, "{broker}: {declared:?}");
+    }
+}
+
+#[test]
+fn backup_with_acls_enforces_them_unless_it_says_otherwise() {
+    let acl = r#"{"resource_type": "topic", "pattern_type": "literal", "name": "a", "host": "*",
+        "principal": "User:a", "operation": "read", "permission": "deny"}"#;
+    let acl = MetadataRecord::from(Change::AclAdded(serde_json::from_str(acl).unwrap()));
+    let stored = |value| enforcement::ACLS.record(ConfigScope::AllBrokers, Some(value));
+    for (records, expected) in [
+        (vec![], false),
+        (vec![acl.clone()], true),
+        (vec![acl.clone(), stored(BUILT_IN)], true),
+        (vec![acl, stored("false")], false),
+        (vec![stored("true")], true),
+    ] {
+        let (records, is_enforced) = with_enforcement(records);
+        let mut cluster = Cluster::new();
+        cluster.take(records);
+        assert_eq!([is_enforced, cluster.0.enforces_acls(&NO_ACLS)], [expected; 2]);
     }
 }
