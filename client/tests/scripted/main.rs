@@ -19,4 +19,5 @@ mod retry_timeout;
 mod security;
 mod sessions;
 mod share;
+mod text_forms;
 mod world;
