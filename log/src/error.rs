@@ -1,6 +1,5 @@
 //! Errors shared by several modules of this package.
 
-pub use crate::deprecated::in_error::*;
 use std::io;
 
 use rustix::io::Errno;

@@ -1,6 +1,5 @@
 //! Identifiers of clusters, data directories, nodes and incarnations.
 
-pub use crate::deprecated::in_identity::*;
 use std::fmt;
 use std::str::FromStr;
 

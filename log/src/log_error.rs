@@ -1,6 +1,5 @@
 //! Errors of a partition's log.
 
-pub use crate::deprecated::in_log_error::*;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};

@@ -197,19 +197,6 @@ fn is_chunk_resident(bytes: &[u8]) -> bool {
     status == 0 && pages[..page_count].iter().all(|page| page & 1 == 1)
 }
 
-/// Disables glibc's fast bins, so that small blocks are coalesced when they are freed. Otherwise
-/// the allocating thread later coalesces them all at once, which stalls a shard for 50 ms after
-/// another thread has dropped its large map. Call it first in `main`.
-#[deprecated(note = "Synod no longer uses it")]
-pub fn merge_freed_memory_at_once() {
-    #[cfg(target_env = "gnu")]
-    // SAFETY: the call takes two numbers, and holds the allocator's lock. Blocks that wait to be
-    // merged are still found afterwards.
-    unsafe {
-        libc::mallopt(libc::M_MXFAST, 0);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

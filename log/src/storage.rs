@@ -282,10 +282,6 @@ pub trait File: fmt::Debug + Send + Sync {
     /// Asks for the range to be read ahead, without waiting. A hint.
     fn prefetch(&self, range: Range<u64>);
 
-    /// Has no effect.
-    #[deprecated(note = "the log no longer calls it")]
-    fn start_writeback(&self, _range: Range<u64>) {}
-
     /// Drops clean cached pages of the range. Only a hint: the kernel keeps pages that are mapped,
     /// and large folios that reach beyond the range.
     fn evict(&self, range: Range<u64>);

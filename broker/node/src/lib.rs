@@ -46,6 +46,6 @@ pub use synod_groups::{groups, transactions};
 pub use synod_kv as kv;
 pub use synod_queues::{deduplication, queues, schedule};
 pub use synod_replica::{
-    attached, calls, compaction, device, device_budget, directory, host, memory, messages,
-    metadata_quorum, partition, shard, topic_metrics,
+    attached, calls, compaction, device, directory, host, memory, messages, metadata_quorum,
+    partition, shard, topic_metrics,
 };

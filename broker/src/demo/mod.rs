@@ -9,5 +9,3 @@ mod script;
 pub mod workload;
 
 pub use script::{DemoError, Plan, Summary, run};
-
-pub use crate::local_cluster::{brokers, port, proxy};

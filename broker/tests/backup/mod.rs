@@ -18,7 +18,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use synod_broker::demo::brokers::Brokers;
+use synod_broker::local_cluster::brokers::Brokers;
 use tempfile::TempDir;
 
 use crate::mirror::Cli;

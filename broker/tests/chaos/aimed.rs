@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use synod_broker::demo::proxy::{Link, Links};
+use synod_broker::local_cluster::proxy::{Link, Links};
 use synod_client::admin::Admin;
 use tokio::time::{Instant, sleep};
 

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
-use synod_broker::demo::brokers::{Brokers, Setup};
 use synod_broker::demo::clients::Partitions;
 use synod_broker::demo::workload::{Judgement, Workload};
+use synod_broker::local_cluster::brokers::{Brokers, Setup};
 use synod_client::ClientConfig;
 use synod_client::admin::{Admin, NewTopic};
 use synod_client::cluster::{Cluster, Partition, Topic};

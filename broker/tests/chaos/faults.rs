@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use synod_broker::demo::proxy::Link;
+use synod_broker::local_cluster::proxy::Link;
 use synod_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use tokio::time::timeout;
 

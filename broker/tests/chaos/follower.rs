@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use synod_broker::demo::proxy::Link;
+use synod_broker::local_cluster::proxy::Link;
 use synod_wire::messages::metadata::MetadataResponsePartition;
 use tokio::time::{Instant, sleep};
 

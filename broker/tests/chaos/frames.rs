@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use synod_broker::demo::clients::Load;
-use synod_broker::demo::proxy::Link;
+use synod_broker::local_cluster::proxy::Link;
 use synod_client::history::Guarantee;
 use synod_client::producer::ProducerConfig;
 

@@ -1,7 +1,7 @@
 //! Whether `cluster health`, `doctor` and `/readyz` describe a cluster as it is.
 
 use serde_json::Value;
-use synod_broker::demo::proxy::Link;
+use synod_broker::local_cluster::proxy::Link;
 
 use super::cluster::TestCluster;
 use super::scrape::readiness;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use synod_broker::demo::clients::Load;
-use synod_broker::demo::proxy::Link;
+use synod_broker::local_cluster::proxy::Link;
 use synod_client::Cluster;
 use synod_client::admin::{Admin, ConfigChange, ConfigResource};
 use synod_client::history::Guarantee;

@@ -9,7 +9,7 @@ use kafka_protocol::messages::alter_partition_reassignments_request::{
 use kafka_protocol::messages::{
     BrokerId, DescribeClusterRequest, ElectLeadersRequest, FindCoordinatorRequest, MetadataRequest,
 };
-use synod_broker::demo::brokers::Brokers;
+use synod_broker::local_cluster::brokers::Brokers;
 
 use super::cases;
 use super::recorded::Recorded;

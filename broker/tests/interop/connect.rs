@@ -7,7 +7,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 
 use serde_json::{Value, json};
-use synod_broker::demo::port::Port;
+use synod_broker::local_cluster::port::Port;
 use synod_client::cluster::TopicPartition;
 use synod_client::consumer::{Consumer, ConsumerConfig, Start};
 

@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use synod_broker::demo::port::Port;
+use synod_broker::local_cluster::port::Port;
 use synod_client::cluster::TopicPartition;
 use synod_client::consumer::{Consumer, ConsumerConfig, Start};
 use synod_client::producer::{Producer, ProducerConfig, ProducerRecord};

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use synod_broker::demo::brokers::Brokers;
+use synod_broker::local_cluster::brokers::Brokers;
 use synod_client::admin::{Admin, NewTopic};
 use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
 use synod_client::consumer::{Consumer, ConsumerRecord};

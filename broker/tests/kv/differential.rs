@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
 use serde_json::Value;
-use synod_broker::demo::port::Port;
+use synod_broker::local_cluster::port::Port;
 use synod_log::random::Random;
 
 use super::commands::Running;

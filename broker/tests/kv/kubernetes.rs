@@ -1,6 +1,6 @@
 //! A real Kubernetes API server with Synod as its etcd.
 
-use synod_broker::demo::port::Port;
+use synod_broker::local_cluster::port::Port;
 
 use super::{start, transcript};
 use crate::interop::install;

@@ -15,7 +15,7 @@ mod snapshots;
 
 use std::time::{Duration, Instant};
 
-use synod_broker::demo::brokers::Brokers;
+use synod_broker::local_cluster::brokers::Brokers;
 use tempfile::TempDir;
 
 use self::gateway::Gateway;

@@ -13,8 +13,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
-use synod_broker::demo::brokers::{Brokers, Setup};
-use synod_broker::demo::port::Port;
+use synod_broker::local_cluster::brokers::{Brokers, Setup};
+use synod_broker::local_cluster::port::Port;
 use tempfile::TempDir;
 
 use crate::support::broker::{Broker, Refusal};

@@ -7,8 +7,8 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
-use synod_broker::demo::brokers::Brokers;
-use synod_broker::demo::proxy::Link;
+use synod_broker::local_cluster::brokers::Brokers;
+use synod_broker::local_cluster::proxy::Link;
 use synod_client::admin::{Admin, NewTopic};
 use synod_client::cluster::TopicPartition;
 use synod_client::consumer::CommittedOffset;

@@ -14,7 +14,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use synod_broker::demo::brokers::Brokers;
+use synod_broker::local_cluster::brokers::Brokers;
 
 use crate::mirror::Cli;
 use crate::support::broker::Broker;

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use synod_broker::demo::brokers::{Brokers, Setup};
+use synod_broker::local_cluster::brokers::{Brokers, Setup};
 
 use super::{ARGS, Site, redrive_policy, until};
 use crate::interop::life::build_previous;

@@ -4,7 +4,7 @@ use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
-use synod_broker::demo::port::Port;
+use synod_broker::local_cluster::port::Port;
 use synod_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use synod_client::{ClientConfig, Cluster};
 use tokio::sync::oneshot;

@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 
-use synod_broker::demo::brokers::{Brokers, Setup};
+use synod_broker::local_cluster::brokers::{Brokers, Setup};
 
 use super::client_certificates::OPENSSL;
 use super::site::{Site, metric, says, until};

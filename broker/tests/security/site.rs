@@ -85,7 +85,7 @@ impl Site {
     /// A client that trusts the authority in a folder, and may show `NAME.pem`.
     pub(super) fn client(&self, address: &str, folder: &str, name: Option<&str>) -> ClientConfig {
         let file = |name: &str, ending| self.read(&format!("{name}{ending}")).into_bytes();
-        let mut tls = Tls::with_authority(&file(folder, "/ca.pem")).expect("an authority");
+        let mut tls = Tls::with_ca(&file(folder, "/ca.pem")).expect("an authority");
         if let Some(name) = name {
             tls = tls.identity(&file(name, ".pem"), &file(name, ".key")).expect("a certificate");
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use synod_broker::demo::brokers::{Brokers, Setup};
+use synod_broker::local_cluster::brokers::{Brokers, Setup};
 use tempfile::TempDir;
 
 /// Three brokers that take clients, and the directory of their data; `args` go to each.

@@ -64,14 +64,11 @@ pub use files::atomic_file::replace_file;
 #[doc(hidden)]
 pub use files::owner::create_files_as_broker;
 pub use files::properties::{Property, read_properties};
-pub use registry::EncodeOptions;
-// The released name.
-#[doc(hidden)]
-pub use files::toml_text::toml_error as mistake_in_toml;
 pub use files::toml_text::{text_of_toml, toml_error};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 #[doc(hidden)]
 pub use inspection::features::TopicFeatures;
+pub use registry::EncodeOptions;
 pub use synod_client_core::text_of_file;
 
 use terminal::output;

@@ -29,4 +29,3 @@ pub use self::record::{Ballot, JournalRecord, PersistedPromise};
 pub(crate) use self::record::{take, take_key, take_u32, take_u64};
 pub use self::state::PartitionDurable;
 pub use self::store::{JournalProgress, JournalReport, JournalStore};
-pub use crate::deprecated::in_journal::*;

@@ -8,7 +8,7 @@
 //!
 //! All randomness comes from the seed; the same calls in the same order give the same
 //! [`MemoryStorage::state_hash`]. Time is virtual: each operation adds to
-//! [`MemoryStorage::elapsed_ns`] what a device would take, times the slowness that was set.
+//! [`MemoryStorage::elapsed_ns`] what a device would take.
 
 mod content;
 mod disk;
@@ -57,7 +57,6 @@ struct World {
     resident: bool,
     /// The files that were read or written since the page cache was dropped, if it ever was.
     cached: Option<BTreeSet<NodeId>>,
-    slowness: u64,
     elapsed_ns: u64,
 }
 
@@ -78,7 +77,6 @@ impl MemoryStorage {
             locks: BTreeSet::new(),
             resident: true,
             cached: None,
-            slowness: 1,
             elapsed_ns: 0,
         })))
     }
@@ -170,12 +168,6 @@ impl MemoryStorage {
     /// Makes each fully synced file count as not resident, until it is next read or written.
     pub fn drop_page_cache(&self) {
         self.world().cached = Some(BTreeSet::new());
-    }
-
-    /// Makes every operation take `slowness` times its usual virtual time.
-    #[deprecated(note = "Synod no longer uses it")]
-    pub fn set_slowness(&self, slowness: u64) {
-        self.world().slowness = slowness;
     }
 
     /// Virtual time that all operations took, in nanoseconds.
@@ -324,7 +316,7 @@ impl World {
             Operation::Sync => SYNC_NS,
             Operation::Names | Operation::Change => NAMES_NS,
         };
-        self.elapsed_ns = self.elapsed_ns.saturating_add(cost_ns.saturating_mul(self.slowness));
+        self.elapsed_ns = self.elapsed_ns.saturating_add(cost_ns);
         let fault = self.plan.strike(number, operation, node, &mut self.random);
         if fault == Some(Fault::PowerOff) {
             self.powered = false;

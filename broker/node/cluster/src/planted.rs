@@ -207,55 +207,6 @@ pub enum PlantedBug {
 }
 
 impl PlantedBug {
-    /// All of them.
-    #[cfg(any(test, feature = "simulator"))]
-    #[deprecated(since = "0.2.0", note = "the simulator has its own table of bugs")]
-    pub const ALL: [PlantedBug; 43] = [
-        PlantedBug::WatermarkLowered,
-        PlantedBug::MessagesNotHeld,
-        PlantedBug::TruncatedBatchAcked,
-        PlantedBug::MarkNotLowered,
-        PlantedBug::OrphanDirectoryDeleted,
-        PlantedBug::UnknownIncarnationVotes,
-        PlantedBug::StartsCounted,
-        PlantedBug::ConnectivityIgnored,
-        PlantedBug::RoundAssignedTwice,
-        PlantedBug::AnsweredBeforeDecided,
-        PlantedBug::RefusedTakenForDone,
-        PlantedBug::BegunTooEarly,
-        PlantedBug::ServedTooLong,
-        PlantedBug::SnapshotPartMissing,
-        PlantedBug::LogDroppedEarly,
-        PlantedBug::GapSkipped,
-        PlantedBug::DeadGenerationCommits,
-        PlantedBug::AssignedBeforeRevoked,
-        PlantedBug::ReopenedWithOldJournal,
-        PlantedBug::LateMarkerObeyed,
-        PlantedBug::UnverifiedBatchTaken,
-        PlantedBug::RemoteRejectionIgnored,
-        PlantedBug::LateEndObeyed,
-        PlantedBug::EpochReused,
-        PlantedBug::MarkedByOne,
-        PlantedBug::PreparedForgotten,
-        PlantedBug::NextBeforeMarkers,
-        PlantedBug::OutcomeChanged,
-        PlantedBug::FencedGoesOn,
-        PlantedBug::EpochKept,
-        PlantedBug::StableOffsetFalls,
-        PlantedBug::MarkerBeforeDecision,
-        PlantedBug::TombstonesDroppedAtOnce,
-        PlantedBug::GapNotCut,
-        PlantedBug::AbortedOutdates,
-        PlantedBug::ObserverVotes,
-        PlantedBug::JointSkipped,
-        PlantedBug::ReleasedVotes,
-        PlantedBug::DeletedEarly,
-        PlantedBug::BothAlone,
-        PlantedBug::IdInherited,
-        PlantedBug::OldVotersDecide,
-        PlantedBug::VersionIgnored,
-    ];
-
     /// Those that show only with share groups.
     #[cfg(any(test, feature = "simulator"))]
     pub const OF_QUEUES: [PlantedBug; 11] = [
@@ -271,47 +222,6 @@ impl PlantedBug {
         PlantedBug::BackoffIgnored,
         PlantedBug::AbortedJobDelivered,
     ];
-
-    /// Those that show only where keys are used, beside all others.
-    #[cfg(any(test, feature = "simulator"))]
-    #[deprecated(since = "0.2.0", note = "the simulator has its own table of bugs")]
-    pub const OF_KV: [PlantedBug; 11] = [
-        PlantedBug::ReadUnconfirmed,
-        PlantedBug::ForwardedWriteRepeated,
-        PlantedBug::WatchGoesBack,
-        PlantedBug::CompactedEventsSkipped,
-        PlantedBug::DeletionCompactedEarly,
-        PlantedBug::ProgressBeforeEvents,
-        PlantedBug::LockedWithoutLease,
-        PlantedBug::LivingLeaseRevoked,
-        PlantedBug::RemovalsNotSaved,
-        PlantedBug::CheckpointTakenForAll,
-        PlantedBug::FenceLowered,
-    ];
-
-    /// Whether it shows only where producers write in transactions.
-    #[cfg(any(test, feature = "simulator"))]
-    #[deprecated(since = "0.2.0", note = "the simulator has its own table of bugs")]
-    pub fn is_of_transactions(self) -> bool {
-        let ours =
-            PlantedBug::LateMarkerObeyed as usize..PlantedBug::TombstonesDroppedAtOnce as usize;
-        ours.contains(&(self as usize))
-    }
-
-    /// Whether it shows only where a topic is compacted.
-    #[cfg(any(test, feature = "simulator"))]
-    #[deprecated(since = "0.2.0", note = "the simulator has its own table of bugs")]
-    pub fn is_of_compaction(self) -> bool {
-        let ours = PlantedBug::TombstonesDroppedAtOnce as usize..PlantedBug::ObserverVotes as usize;
-        ours.contains(&(self as usize))
-    }
-
-    /// Whether it shows only where replicas move.
-    #[cfg(any(test, feature = "simulator"))]
-    #[deprecated(since = "0.2.0", note = "the simulator has its own table of bugs")]
-    pub fn is_of_replicas(self) -> bool {
-        self as usize >= PlantedBug::ObserverVotes as usize
-    }
 }
 
 #[cfg(any(test, feature = "simulator"))]

@@ -19,6 +19,3 @@ pub mod shard;
 pub mod testing;
 pub mod topic_metrics;
 mod write_policy;
-
-/// The earlier name.
-pub use device as device_budget;

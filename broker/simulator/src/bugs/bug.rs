@@ -13,16 +13,6 @@ pub(crate) enum Bug {
     Broker(planted::PlantedBug),
 }
 
-/// Former names of bugs, which command lines may still use, each with the name of today.
-const FORMER_NAMES: &[(&str, &str)] = &[
-    ("damaged-frame-ends", "corrupt-frame-ends"),
-    ("round-appointed-twice", "round-assigned-twice"),
-    ("gap-folded-over", "gap-skipped"),
-    ("void-not-written", "invalidation-not-written"),
-    ("carrier-reused-early", "wal-reused-early"),
-    ("vow-not-synced", "promise-not-synced"),
-];
-
 impl Bug {
     /// The name for command lines: `ack-before-sync`.
     pub(crate) fn name(self) -> String {
@@ -42,8 +32,6 @@ impl Bug {
     }
 
     pub(crate) fn by_name(name: &str) -> Option<Bug> {
-        let renamed = FORMER_NAMES.iter().find(|(former, _)| *former == name);
-        let name = renamed.map_or(name, |(_, current)| current);
         Bug::ALL.iter().copied().find(|bug| bug.name() == name)
     }
 
@@ -89,13 +77,6 @@ mod tests {
     fn every_bug_has_its_own_name() {
         for bug in Bug::ALL {
             assert_eq!(Bug::by_name(&bug.name()), Some(*bug));
-        }
-    }
-
-    #[test]
-    fn a_former_name_finds_the_renamed_bug() {
-        for (former, current) in FORMER_NAMES {
-            assert_eq!(Bug::by_name(former).map(Bug::name).as_deref(), Some(*current));
         }
     }
 }

@@ -77,7 +77,7 @@ impl SyncMeter {
             self.mode = self.random.pick(&MODES);
         }
         if let Some(mode) = self.mode {
-            shard.set_bottleneck(mode, mode != Bottleneck::None);
+            shard.set_bottleneck(mode);
         }
     }
 

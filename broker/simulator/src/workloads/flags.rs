@@ -11,7 +11,7 @@ pub(crate) struct Workload {
     #[arg(long)]
     pub(crate) governed: bool,
     /// Enable the shared write-ahead log.
-    #[arg(long, alias = "carries")]
+    #[arg(long)]
     pub(crate) wal: bool,
     /// Run transactional producers, with the real controller.
     #[arg(long)]

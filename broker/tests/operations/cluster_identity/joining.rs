@@ -2,7 +2,7 @@
 
 use std::{fs, thread};
 
-use synod_broker::demo::port::Port;
+use synod_broker::local_cluster::port::Port;
 
 use super::{Kept, Place, refused, says, synod, unhealthy};
 use crate::operations::http::get;

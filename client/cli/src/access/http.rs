@@ -67,7 +67,7 @@ impl Http {
         match fetch(None, None).await {
             // A TLS port responds to plain text with an alert.
             Err(Failure::Malformed) => {
-                let tls = Tls::with_system_authorities().map_err(Failure::other)?;
+                let tls = Tls::with_system_cas().map_err(Failure::other)?;
                 fetch(Some(&tls), token).await
             }
             Ok(page) if page.status == 401 => fetch(None, token).await,

@@ -22,15 +22,6 @@ pub struct Confirmable<T: Args> {
     pub(crate) args: T,
 }
 
-/// Keeps the released fields of the arguments accessible.
-impl<T: Args> std::ops::Deref for Confirmable<T> {
-    type Target = T;
-
-    fn deref(&self) -> &T {
-        &self.args
-    }
-}
-
 /// Whether there is anybody to ask.
 pub(crate) fn is_possible() -> bool {
     !embedded::is_active() && io::stdin().is_terminal()

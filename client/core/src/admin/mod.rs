@@ -50,10 +50,6 @@ pub use hanging::HangingTransaction;
 pub use lag::PartitionLag;
 #[doc(hidden)]
 pub use quorum::BrokerStatus;
-/// The former name of [`ReplicaFault`].
-pub use quorum::ReplicaFault as ReplicaTrouble;
-/// The former name of [`ReplicaStatus`].
-pub use quorum::ReplicaStatus as ReplicaStanding;
 pub use quorum::{Ballot, RegisteredBroker, ReplicaFault, ReplicaRole, ReplicaStatus};
 pub use quotas::QuotaEntity;
 pub use reassignments::Reassignment;

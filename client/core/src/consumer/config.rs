@@ -139,11 +139,6 @@ impl ConsumerConfig {
         self
     }
 
-    /// The earlier name of [`ConsumerConfig::retry_timeout`].
-    pub fn patience(self, timeout: Option<Duration>) -> Self {
-        self.retry_timeout(timeout)
-    }
-
     /// Membership in a group, for [`Consumer::subscribe`](super::Consumer::subscribe) and commits.
     /// Default none.
     pub fn group(mut self, group: GroupConfig) -> Self {

@@ -54,22 +54,6 @@ impl Tls {
         Self::trusting(pem::authorities(pem).map_err(unfit("CA certificate"))?)
     }
 
-    /// The earlier name of [`Tls::with_system_cas`].
-    ///
-    /// # Errors
-    /// As [`Tls::with_system_cas`].
-    pub fn with_system_authorities() -> Result<Self, Error> {
-        Self::with_system_cas()
-    }
-
-    /// The earlier name of [`Tls::with_ca`].
-    ///
-    /// # Errors
-    /// As [`Tls::with_ca`].
-    pub fn with_authority(pem: &[u8]) -> Result<Self, Error> {
-        Self::with_ca(pem)
-    }
-
     /// Sets the client certificate chain and private key for mutual TLS. Both are PEM, and may be
     /// the same text.
     ///

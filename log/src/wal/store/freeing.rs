@@ -81,11 +81,4 @@ impl Wal {
         }
         self.check();
     }
-
-    /// How many partitions the files are needed for.
-    #[must_use]
-    #[deprecated(note = "Synod no longer uses it")]
-    pub fn needed_count(&self) -> usize {
-        self.slots.iter().map(|slot| slot.needed.len()).sum()
-    }
 }

@@ -31,20 +31,12 @@ impl Shard {
     }
 
     /// Overrides the write mode until the next [`Shard::note_sync`].
-    pub fn set_bottleneck(&mut self, bottleneck: Bottleneck, _has_slow_syncs: bool) {
+    pub fn set_bottleneck(&mut self, bottleneck: Bottleneck) {
         self.syncs.bottleneck = bottleneck;
     }
 
     pub fn bottleneck(&self) -> Bottleneck {
         self.syncs.bottleneck
-    }
-
-    #[deprecated(since = "0.3.0", note = "use `set_bottleneck`")]
-    pub fn set_has_slow_syncs(&mut self, are_slow: bool) {
-        self.set_bottleneck(
-            if are_slow { Bottleneck::Latency } else { Bottleneck::None },
-            are_slow,
-        );
     }
 
     pub(super) fn gather_syncs(&mut self) {

@@ -39,7 +39,7 @@ impl Connection {
         let socket = TcpStream::connect(address).await.map_err(|it| broken(url, it))?;
         socket.set_nodelay(true).map_err(|it| broken(url, it))?;
         let stream = if scheme == "https" {
-            let tls = config.tls.clone().map_or_else(Tls::with_system_authorities, Ok);
+            let tls = config.tls.clone().map_or_else(Tls::with_system_cas, Ok);
             let tls = tls.map_err(|it| Error::new(Code::InvalidArgument, it))?;
             Either::Left(tls.connect(address, socket).await.map_err(|it| broken(url, it))?)
         } else {
