@@ -81,14 +81,6 @@ KAFKA_VARIANTS = {"default": "", "synced": "synced"}
 # The values of --bare. All but the first are values of `synod-ceiling sink --store`.
 BARE_LAYOUTS = ("none", "shared", "partitions", "wal")
 
-# Former values of --bare, and the layouts that run in their place.
-DEPRECATED_LAYOUTS = {
-    "partitions-overlap": "partitions",
-    "wal-overlap": "wal",
-    "wal-parity": "wal",
-    "wal-leaders": "wal",
-}
-
 # What the client has in flight to one partition.
 WINDOW_SIZE = 80 << 10
 
@@ -440,13 +432,6 @@ def named_binary(text: str) -> tuple[str, Path]:
     return name or Path(path).name, binary
 
 
-def bare_layout(text: str) -> str:
-    layout = DEPRECATED_LAYOUTS.get(text, text)
-    if layout != text:
-        progress(f"warning: --bare {text} is deprecated; using --bare {layout}")
-    return layout
-
-
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
@@ -477,7 +462,6 @@ def parse_arguments() -> argparse.Namespace:
         "--bare",
         action="append",
         default=[],
-        type=bare_layout,
         choices=BARE_LAYOUTS,
         help="measure a process that only writes and syncs in this layout; may be repeated",
     )

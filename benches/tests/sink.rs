@@ -1,6 +1,6 @@
 //! Tests that a producer can use the sink as a broker and receives the offsets of its records.
 
-use std::io::{BufRead, BufReader, read_to_string};
+use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 
 use synod_client::producer::{Producer, ProducerConfig, ProducerRecord};
@@ -49,8 +49,7 @@ async fn a_producer_takes_the_sink_for_a_broker() {
 
 #[tokio::test]
 async fn a_majority_of_replicas_has_a_record_in_its_file_before_the_response() {
-    let layouts =
-        [("partitions", "2"), ("wal", "wal"), ("wal-parity", "wal"), ("shared", "shared")];
+    let layouts = [("partitions", "2"), ("wal", "wal"), ("shared", "shared")];
     for (layout, file) in layouts {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().to_str().expect("UTF-8");
@@ -65,21 +64,6 @@ async fn a_majority_of_replicas_has_a_record_in_its_file_before_the_response() {
             bytes.unwrap_or_default().windows(6).take(200).any(|it| it == b"stored")
         };
         assert!((0..3).filter(has_record).count() >= 2, "{layout}");
-    }
-}
-
-#[test]
-fn deprecated_flags_are_accepted_with_a_warning() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let path = dir.path().to_str().expect("UTF-8");
-    let arguments = ["--store=wal-parity", "--leaders=3", "--overlap=4", "--dir", path];
-    let mut sink = Sink::start_with_stderr(&arguments, Stdio::piped());
-    assert!(sink.address.starts_with("127.0.0.1:"));
-    let stderr = sink.process.stderr.take().expect("piped");
-    drop(sink);
-    let warnings = read_to_string(stderr).expect("UTF-8");
-    for flag in ["--store wal-parity", "--leaders", "--overlap"] {
-        assert!(warnings.contains(&format!("{flag} is deprecated; using")), "{warnings}");
     }
 }
 

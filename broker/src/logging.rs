@@ -59,7 +59,7 @@ pub fn start(config: &Config, filter: Option<&str>) -> Result<(), LoggingError> 
     let level = |level: LogLevel| level.to_string().parse().unwrap_or(LevelFilter::INFO);
     let builder = EnvFilter::builder().with_default_directive(level(logging.level).into());
     let text = filter.unwrap_or_default();
-    let filter = builder.parse(with_moved_targets(text)).map_err(|error| LoggingError::Filter {
+    let filter = builder.parse(text).map_err(|error| LoggingError::Filter {
         filter: text.to_owned(),
         reason: error.to_string(),
     })?;
@@ -91,82 +91,5 @@ fn lines(
     match format {
         LogFormat::Text => layer.with_ansi(is_terminal).boxed(),
         LogFormat::Json => layer.json().flatten_event(true).with_ansi(false).boxed(),
-    }
-}
-
-/// Log targets of earlier releases, each with the places that its modules have moved to. A later
-/// row applies to the results of the earlier ones.
-const MOVED_TARGETS: &[(&str, &[&str])] = &[
-    ("synod_broker::mirror", &["synod_mirror_driver"]),
-    ("synod_broker", &["synod_node", "synod_server", "synod_mirror_driver"]),
-    ("synod_client", &["synod_client_core"]),
-    ("synod_node::kv", &["synod_kv"]),
-    ("synod_node", &["synod_cluster", "synod_replica", "synod_groups", "synod_queues", "synod_kv"]),
-];
-
-/// Modules whose files have moved into these folders.
-const NEW_FOLDERS: &[(&str, &[&str])] = &[
-    ("synod_groups::groups::", &["classic"]),
-    ("synod_replica::partition::", &["durability", "maintenance", "produce", "replication"]),
-    (
-        "synod_server::api::",
-        &["cluster", "configs", "groups", "records", "security", "topics", "transactions"],
-    ),
-];
-
-/// Adds to each directive of a filter the same directive for the targets that have moved.
-fn with_moved_targets(filter: &str) -> String {
-    let mut directives: Vec<&str> = filter.split(',').collect();
-    // Of two directives for one target, the later one applies. That must be the more specific one.
-    directives.sort_by_key(|it| it.split('=').next().map(|target| target.matches("::").count()));
-    let expand = |directive: &str| {
-        let mut all = vec![directive.to_owned()];
-        let rests = |all: &[String], old: &str| -> Vec<String> {
-            all.iter().filter_map(|it| Some(it.strip_prefix(old)?.to_owned())).collect()
-        };
-        for (old, targets) in MOVED_TARGETS {
-            for rest in rests(&all, old) {
-                all.extend(targets.iter().map(|new| format!("{new}{rest}")));
-            }
-        }
-        for (parent, folders) in NEW_FOLDERS {
-            for rest in rests(&all, parent) {
-                all.extend(folders.iter().map(|folder| format!("{parent}{folder}::{rest}")));
-            }
-        }
-        all.join(",")
-    };
-    let expanded: Vec<String> = directives.into_iter().map(expand).collect();
-    // A target that the filter names itself wins over the additions.
-    format!("{},{filter}", expanded.join(","))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Whether the filter enables debug events of the target.
-    macro_rules! debugs {
-        ($filter:expr, $target:expr) => {{
-            let filter = EnvFilter::builder().parse(with_moved_targets($filter)).unwrap();
-            let _guard = tracing::subscriber::set_default(Registry::default().with(filter));
-            tracing::enabled!(target: $target, tracing::Level::DEBUG)
-        }};
-    }
-
-    #[test]
-    fn filters_of_earlier_releases_select_the_moved_modules() {
-        const REBALANCE: &str = "synod_groups::groups::classic::rebalance";
-        assert!(debugs!("warn,synod_node::groups::rebalance=debug", REBALANCE));
-        assert!(debugs!("synod_broker=debug", REBALANCE));
-        assert!(!debugs!("synod_node::groups::join=debug", REBALANCE));
-        assert!(!debugs!("synod_groups=warn,synod_node=debug", REBALANCE));
-        assert!(!debugs!("", REBALANCE));
-        assert!(!debugs!("synod_node::kv=warn,synod_node=debug", "synod_kv::store"));
-        assert!(debugs!("synod_node::kv::store=debug", "synod_kv::store"));
-        assert!(debugs!("synod_broker::net=debug", "synod_server::net::frame"));
-        assert!(debugs!("synod_server::api::fetch=debug", "synod_server::api::records::fetch"));
-        assert!(debugs!("synod_broker::mirror=debug", "synod_mirror_driver::link"));
-        assert!(debugs!("synod_client::cluster=debug", "synod_client_core::cluster"));
     }
 }

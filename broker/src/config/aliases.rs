@@ -1,24 +1,6 @@
-//! The other names of settings: released ones, and Kafka's.
+//! Kafka's names for the settings of security.
 
-/// Released keys that have been renamed, and their current names. Both set the same setting.
-pub(super) const ALIASES: [(&str, &str); 5] = [
-    ("acl.allow_without_rules", "acl.allow_if_no_acl_found"),
-    ("oauth.authority", "oauth.ca_file"),
-    ("peers.authority", "peers.ca_file"),
-    ("storage.carrier_size", "storage.wal_size"),
-    ("tls.authority", "tls.ca_file"),
-];
-
-/// The other names of settings, Kafka's and our released ones, each with the current key.
-pub(super) fn other_keys() -> impl Iterator<Item = (&'static str, &'static str)> {
-    KAFKA_KEYS.into_iter().chain(ALIASES)
-}
-
-pub(super) fn current_key(key: &str) -> &str {
-    ALIASES.iter().find(|names| names.0 == key).map_or(key, |names| names.1)
-}
-
-/// Kafka's names for settings of security, and ours.
+/// Each with our key.
 pub(super) const KAFKA_KEYS: [(&str, &str); 13] = [
     ("allow.everyone.if.no.acl.found", "acl.allow_if_no_acl_found"),
     ("authorizer.class.name", "acl.enabled"),
@@ -42,5 +24,5 @@ pub(super) fn translate<'a>(key: &'a str, value: &str) -> (&'a str, String) {
         "connections.max.reauth.ms" => format!("{}ms", value.trim()),
         _ => value.to_owned(),
     };
-    (other_keys().find(|names| names.0 == key).map_or(key, |names| names.1), value)
+    (KAFKA_KEYS.iter().find(|names| names.0 == key).map_or(key, |names| names.1), value)
 }

@@ -11,7 +11,7 @@ use synod_node::kafka_config::group_config_table::group_broker_keys;
 use synod_node::kafka_config::topic_config_table::{TOPIC_KEYS, topic_key};
 use toml::de::{DeTable, DeValue};
 
-use super::aliases::ALIASES;
+use super::aliases::KAFKA_KEYS;
 use super::error::{nearest, quoted};
 use super::kafka::{self, Entry, Outcome, Status, UNRESOLVED, environment};
 use super::listeners::{self, LISTS, Listeners};
@@ -361,7 +361,6 @@ impl Merge {
         let mut ours: Vec<_> = variables
             .iter()
             .filter(|(name, _)| name.starts_with(PREFIX) && !is_foreign(name, variables))
-            .filter(|(name, _)| !is_superseded(name, variables))
             .collect();
         ours.sort();
         for (name, value) in ours {
@@ -413,22 +412,11 @@ impl Merge {
 
 /// Every key that may be written.
 fn known_keys() -> Vec<String> {
-    let others = aliases::other_keys().map(|names| names.0).chain(LISTS.iter().map(|list| list.0));
+    let others = KAFKA_KEYS.iter().map(|names| names.0).chain(LISTS.iter().map(|list| list.0));
     let plain = settings::all().map(|setting| setting.key).chain(others).map(str::to_owned);
     let of_topics = TOPIC_KEYS.iter().map(|row| format!("{TOPIC_DEFAULTS}{}", row.name));
     let of_groups = group_broker_keys().map(|row| format!("{GROUP_DEFAULTS}{}", row.name));
     plain.chain(of_topics).chain(of_groups).collect()
-}
-
-/// Whether this is the released name of a variable that is also set under its current name.
-fn is_superseded(name: &str, variables: &[(String, String)]) -> bool {
-    // A listener's variables end like the global ones.
-    let suffix = |key| settings::env_name(key).split_off(PREFIX.len());
-    ALIASES.into_iter().any(|(released, current)| {
-        let renamed =
-            name.strip_suffix(&suffix(released)).map(|it| [it, &suffix(current)].concat());
-        renamed.is_some_and(|renamed| variables.iter().any(|(name, _)| *name == renamed))
-    })
 }
 
 /// Variables with our prefix that others set.

@@ -223,7 +223,7 @@ pub(super) fn key_of_variable(variable: &str) -> Option<String> {
     let rest = variable.strip_prefix("SYNOD_LISTENER_")?.to_lowercase();
     let rest = rest.strip_prefix("name_").unwrap_or(&rest);
     let name = |key: &str| rest.strip_suffix(&format!("_{}", key.replace('.', "_")));
-    let mut keys = aliases::other_keys().map(|names| names.0).chain(keys());
+    let mut keys = aliases::KAFKA_KEYS.iter().map(|names| names.0).chain(keys());
     keys.find_map(|key| Some(key_of(name(key)?, key)))
 }
 

@@ -3,7 +3,6 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::aliases::{ALIASES, current_key};
 use super::values::Value;
 use super::{ByteSize, Config, NotAValue, Seed};
 
@@ -26,11 +25,6 @@ impl Setting {
     pub(super) fn env_name(&self) -> String {
         env_name(self.key)
     }
-
-    /// Its earlier keys, which are still accepted.
-    pub(super) fn aliases(&self) -> impl Iterator<Item = &'static str> {
-        ALIASES.iter().filter(|names| names.1 == self.key).map(|names| names.0)
-    }
 }
 
 /// The environment variable of a key.
@@ -40,7 +34,6 @@ pub(super) fn env_name(key: &str) -> String {
 
 /// The setting with this key. Kafka writes dots where plain keys have other signs, and may.
 pub(super) fn find(key: &str) -> Option<&'static Setting> {
-    let key = current_key(key);
     let plain = key.replace('.', "_");
     all().find(|setting| setting.key == key || setting.key == plain)
 }

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use synod_node::metadata::policy::POLICY_KEYS;
 
-use super::aliases::{ALIASES, KAFKA_KEYS};
+use super::aliases::KAFKA_KEYS;
 use super::secrets::redacted;
 use super::settings::{self, GROUP_DEFAULTS, Setting, TOPIC_DEFAULTS};
 use super::{ByteSize, Config, ListenerConfig, Loaded, Source, listeners};
@@ -19,8 +19,6 @@ pub struct Description {
     pub key: &'static str,
     /// Its environment variable.
     pub variable: String,
-    /// Earlier keys that are still accepted.
-    pub aliases: Vec<&'static str>,
     /// Kafka's keys that are accepted for it.
     pub kafka_aliases: Vec<&'static str>,
     /// What it does.
@@ -45,7 +43,6 @@ pub fn describe_settings() -> Vec<Description> {
         Description {
             key,
             variable: setting.env_name(),
-            aliases: setting.aliases().collect(),
             kafka_aliases: KAFKA_KEYS.iter().filter(|it| it.1 == key).map(|it| it.0).collect(),
             doc: setting.doc,
             expected: (setting.expected)(),
@@ -74,9 +71,6 @@ pub fn show_default() -> String {
         }
         let _ = write!(text, "\n# {}\n# Expects {}.", setting.doc, setting.expected);
         let _ = writeln!(text, " Variable: {}", setting.variable);
-        for alias in setting.aliases {
-            let _ = writeln!(text, "# Also accepted under its earlier name, {alias}.");
-        }
         // A broker that sets one of these no longer inherits the cluster's value.
         let is_cluster_wide = POLICY_KEYS.iter().any(|key| key.setting == setting.key);
         let is_comment =
@@ -118,16 +112,10 @@ pub fn show_effective(loaded: &Loaded) -> String {
 }
 
 /// The effective configuration as one JSON object: key → `{"value": …, "source": …}`.
-/// A renamed setting appears under its released key too.
 pub fn show_json(loaded: &Loaded) -> serde_json::Value {
     let mut entries = serde_json::Map::new();
     for (key, value, source) in rows(loaded) {
         let entry = serde_json::json!({ "value": value, "source": source.to_string() });
-        for (released, current) in ALIASES {
-            if let Some(prefix) = key.strip_suffix(current) {
-                entries.insert(format!("{prefix}{released}"), entry.clone());
-            }
-        }
         entries.insert(key, entry);
     }
     entries.into()

@@ -443,7 +443,7 @@ fn sizes_times_and_addresses_survive_a_round_trip() {
 fn listeners_are_the_same_in_our_words_in_kafkas_and_in_variables() {
     let ours = loaded(&file(
         r#"
-        tls = { certificate = "own.pem", authority = "ca.pem", client_auth = "required" }
+        tls = { certificate = "own.pem", ca_file = "ca.pem", client_auth = "required" }
         acl = { enabled = true, super_users = ["User:admin", "User:CN=a,O=b"] }
         listener.ssl.address = "0.0.0.0:9093"
         [listener.far_away]
@@ -547,54 +547,9 @@ fn a_listener_that_allows_tokens_without_audience_needs_no_audience() {
     assert_eq!(loaded(&file(&show_effective(&found))).config.listeners, found.config.listeners);
 }
 
-/// Written out, so that dropping an alias from the table fails here.
 #[test]
-fn released_keys_work_in_every_layer_and_stay_in_the_json() {
-    for (released, current, value) in [
-        ("acl.allow_without_rules", "acl.allow_if_no_acl_found", "true"),
-        ("oauth.authority", "oauth.ca_file", "ca.pem"),
-        ("peers.authority", "peers.ca_file", "ca.pem"),
-        ("storage.carrier_size", "storage.wal_size", "3MiB"),
-        ("tls.authority", "tls.ca_file", "ca.pem"),
-    ] {
-        let expected = loaded(&file(&format!("{current} = '{value}'"))).config;
-        assert_ne!(expected, Config::default(), "{current}");
-        for key in [released, current] {
-            let flags = vec![("--set".into(), key.into(), value.into())];
-            for layers in [
-                file(&format!("{key} = '{value}'")),
-                env([(settings::env_name(key).as_str(), value)]),
-                Layers { flags, ..Layers::default() },
-            ] {
-                let found = loaded(&layers);
-                assert_eq!(found.config, expected, "{layers:?}");
-                let json = show_json(&found);
-                assert_eq!(json[released], json[current]);
-                assert_ne!(json[current]["source"], "default");
-                assert!(!json[current]["value"].is_null());
-            }
-        }
-    }
-}
-
-#[test]
-fn both_names_of_a_setting_follow_the_normal_precedence() {
-    let value = |layers: Layers, key: &str| show_json(&loaded(&layers))[key]["value"].clone();
-    let variable = strings([("SYNOD_TLS_AUTHORITY", "env")]);
-    let layers = Layers { env: variable, ..file("tls.ca_file = 'file'") };
-    assert_eq!(value(layers, "tls.ca_file"), "env");
-
-    let (released, current) = ("SYNOD_ACL_ALLOW_WITHOUT_RULES", "SYNOD_ACL_ALLOW_IF_NO_ACL_FOUND");
-    let layers = env([(released, "true"), (current, "false")]);
-    assert_eq!(value(layers, "acl.allow_if_no_acl_found"), false);
-
-    let listener = "listeners = 'SSL://a:1'\ntls.certificate = 'c'";
-    for layers in [
-        file(&format!("{listener}\nlistener.ssl.tls.authority = 'own'")),
-        Layers { env: strings([("SYNOD_LISTENER_SSL_TLS_AUTHORITY", "own")]), ..file(listener) },
-        Layers { env: strings([("SYNOD_LISTENER_SSL_TLS_CA_FILE", "own")]), ..file(listener) },
-    ] {
-        assert_eq!(value(layers.clone(), "listener.ssl.tls.ca_file"), "own");
-        assert_eq!(value(layers, "listener.ssl.tls.authority"), "own");
-    }
+fn setting_of_a_listener_can_come_from_a_variable() {
+    let env = strings([("SYNOD_LISTENER_SSL_TLS_CA_FILE", "own")]);
+    let layers = Layers { env, ..file("listeners = 'SSL://a:1'\ntls.certificate = 'c'") };
+    assert_eq!(show_json(&loaded(&layers))["listener.ssl.tls.ca_file"]["value"], "own");
 }

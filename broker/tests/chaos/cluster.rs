@@ -68,7 +68,7 @@ impl TestCluster {
         let files = [
             ("certificate", "node-{node}.pem"),
             ("key", "node-{node}.key"),
-            ("authority", "ca.pem"),
+            ("ca_file", "ca.pem"),
         ];
         let [certificate, key, authority] = files.map(|(key, file)| {
             format!("--set=peers.{key}={}", directory.path().join(file).display())

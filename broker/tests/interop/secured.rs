@@ -65,7 +65,7 @@ fn start(directory: &Path) -> (Broker, String) {
         &format!("advertised.listeners=SHORT://{address}"),
         &format!("tls.certificate={at}/node-1.pem"),
         &format!("tls.key={at}/node-1.key"),
-        &format!("tls.authority={at}/ca.pem"),
+        &format!("tls.ca_file={at}/ca.pem"),
     ];
     let broker = guarded::start(directory, &issuer, &settings);
     let (to, directory) = (broker.listener("SHORT").to_owned(), directory.to_owned());

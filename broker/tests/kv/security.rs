@@ -75,7 +75,7 @@ fn ssl_port_requires_a_certificate_if_a_listener_does() {
     let put = "synod kv put a 1 --endpoints $ETCDCTL_ENDPOINTS --tls-authority tls/ca.pem";
     let site = Site::new();
     let broker =
-        site.start(&format!("{settings} tls.authority= listener.ssl.tls.authority=~tls/ca.pem"));
+        site.start(&format!("{settings} tls.ca_file= listener.ssl.tls.ca_file=~tls/ca.pem"));
     let script = format!(
         "{put} --tls-certificate tls/alice.pem --tls-key tls/alice.key   # revision 2
         fails {put} --timeout 1"

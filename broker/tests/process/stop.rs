@@ -123,7 +123,7 @@ fn sigterm_under_load_loses_nothing_acked() {
 #[test]
 fn an_orderly_stop_leaves_no_wal_and_the_plain_format() {
     let mut random = seeded_random();
-    let mut broker = Broker::start_with(&["--set", "storage.carrier_size=1MiB"]);
+    let mut broker = Broker::start_with(&["--set", "storage.wal_size=1MiB"]);
     let format = |broker: &Broker| {
         let meta = std::fs::read_to_string(broker.data_dir().join("meta")).expect("it is there");
         meta.lines().nth(1).expect("a format").to_owned()

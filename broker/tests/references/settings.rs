@@ -39,7 +39,7 @@ fn broker_row(setting: &Description) -> [String; 5] {
         default + if setting.is_default_derived { " †" } else { "" },
         prose(&format!("{doc} Expects {expected}.")),
         codes(kafka_names(setting)),
-        codes(setting.kafka_aliases.iter().chain(&setting.aliases)),
+        codes(&setting.kafka_aliases),
     ]
 }
 

@@ -34,7 +34,7 @@ async fn a_client_needs_a_current_certificate_of_an_authority_that_is_still_trus
     }
     issue(&site, "selfmade", 1, None);
     let broker = site.start(
-        r"listeners=SSL://127.0.0.1:0,MAY://127.0.0.1:0 tls.authority=~trusted.pem audit.level=debug
+        r"listeners=SSL://127.0.0.1:0,MAY://127.0.0.1:0 tls.ca_file=~trusted.pem audit.level=debug
           listener.may.protocol=SSL listener.may.tls.client_auth=requested
           tls.client_auth=required tls.principal_rules=RULE:CN=(\w+)/$1/L",
     );

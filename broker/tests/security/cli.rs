@@ -63,7 +63,7 @@ fn every_way_to_say_who_one_is_gets_in() {
     assert_eq!(json(&site.run("synod profile list -J"))[0]["in_use"], true);
     site.run("synod profile use --none");
     let variables = format!(
-        "SYNOD_BROKERS={sasl} SYNOD_CLIENT_TLS_AUTHORITY=tls/ca.pem SYNOD_CLIENT_USER=admin \
+        "SYNOD_BROKERS={sasl} SYNOD_CLIENT_TLS_CA=tls/ca.pem SYNOD_CLIENT_USER=admin \
          SYNOD_CLIENT_PASSWORD={PASSWORD} SYNOD_CLIENT_MECHANISM=scram-sha-256"
     );
     for command in [
@@ -71,7 +71,6 @@ fn every_way_to_say_who_one_is_gets_in() {
         "cd tls; SYNOD_PROFILE=admin synod topic list",
         &format!("SYNOD_BROKERS={mutual} SYNOD_CLIENT_USER=bob synod topic list --profile admin"),
         &format!("{variables} synod topic list"),
-        &format!("{} synod topic list", variables.replace("TLS_AUTHORITY", "TLS_CA")),
         "_SYNOD_COMPLETE=bash _CLAP_COMPLETE_INDEX=4 synod -- synod consume --profile admin ord",
     ] {
         assert!(site.run(command).contains("orders"), "{command}");

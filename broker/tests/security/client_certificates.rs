@@ -28,7 +28,7 @@ fn start(script: &str) -> (Site, Broker) {
     let site = Site::new();
     site.run(&format!("{OPENSSL}{script}"));
     let broker = site.start(
-        "listeners=SSL://127.0.0.1:0 tls.authority=~trusted.pem tls.client_auth=required audit.level=debug",
+        "listeners=SSL://127.0.0.1:0 tls.ca_file=~trusted.pem tls.client_auth=required audit.level=debug",
     );
     (site, broker)
 }
@@ -84,7 +84,7 @@ fn chains_in_any_order_work_for_brokers_and_clients() {
     assert_eq!(ordered.unwrap().cert, chain("leaf.pem"));
     let broker = site.start(
         "listeners=SSL://127.0.0.1:0 tls.certificate=~reversed.pem tls.key=~leaf.key \
-         tls.authority=~root.pem tls.client_auth=required",
+         tls.ca_file=~root.pem tls.client_auth=required",
     );
     site.run(&format!(
         "synod topic list -b {} --tls-authority root.pem --tls-certificate reversed.pem --tls-key leaf.key",

@@ -68,7 +68,7 @@ impl Site {
     /// Arguments for these settings, in which `~` is this directory, and a node's certificate.
     pub(super) fn args(&self, node: &str, settings: &str) -> Vec<String> {
         let files = format!("tls.certificate=~tls/node-{node}.pem tls.key=~tls/node-{node}.key");
-        let all = format!("{files} tls.authority=~tls/ca.pem {settings}");
+        let all = format!("{files} tls.ca_file=~tls/ca.pem {settings}");
         let here = self.path("").display().to_string();
         all.split_whitespace().map(|it| format!("--set={}", it.replace('~', &here))).collect()
     }

@@ -75,29 +75,6 @@ pub(crate) struct SinkArgs {
     #[arg(long, value_name = "N", default_value_t = 1,
         value_parser = clap::value_parser!(u8).range(1..=7))]
     replicas: u8,
-    /// Deprecated and ignored
-    #[arg(long, value_name = "N", hide = true)]
-    leaders: Option<u8>,
-    /// Deprecated and ignored
-    #[arg(long, value_name = "N", hide = true)]
-    overlap: Option<u8>,
-}
-
-impl SinkArgs {
-    fn warn_of_deprecated_flags(&self) {
-        let warn = |text| {
-            let _ = writeln!(io::stderr(), "synod-ceiling: warning: {text}");
-        };
-        if self.store == Some(Layout::WalParity) {
-            warn("--store wal-parity is deprecated; using --store wal");
-        }
-        if self.leaders.is_some() {
-            warn("--leaders is deprecated; using one leader for all partitions");
-        }
-        if self.overlap.is_some() {
-            warn("--overlap is deprecated; using one sync of a file at a time");
-        }
-    }
 }
 
 /// What all connections share.
@@ -111,7 +88,6 @@ struct Sink {
 
 /// Serves until the process is ended.
 pub(crate) fn run(args: &SinkArgs) -> io::Result<()> {
-    args.warn_of_deprecated_flags();
     let start = |(layout, dir): (_, &PathBuf)| Store::start(layout, dir, args.replicas.into());
     let store = args.store.zip(args.dir.as_ref()).map(start).transpose()?;
     let listener = TcpListener::bind(args.listen)?;

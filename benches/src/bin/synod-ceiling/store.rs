@@ -39,9 +39,6 @@ pub(crate) enum Layout {
     Partitions,
     /// A WAL that is synced before the response, and a file for each partition that is synced later
     Wal,
-    /// Deprecated: the same as `wal`
-    #[value(hide = true)]
-    WalParity,
     /// One growing file for all partitions, and nothing else
     Shared,
 }
@@ -145,7 +142,7 @@ impl Replica {
         let shared = Arc::new(File::create(dir.join("shared"))?);
         let wal = match layout {
             Layout::Partitions | Layout::Shared => None,
-            Layout::Wal | Layout::WalParity => Some(Wal::create(&dir.join("wal"))?),
+            Layout::Wal => Some(Wal::create(&dir.join("wal"))?),
         };
         let (background, files) = mpsc::sync_channel::<Arc<File>>(QUEUE_LENGTH);
         spawn(move || files.iter().try_for_each(|file| file.sync_data()));

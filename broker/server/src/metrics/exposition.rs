@@ -108,12 +108,6 @@ impl Metrics {
             "Client connections accepted.",
             ours.accepted.value(),
         );
-        out.single(
-            "synod_connection_moves_total",
-            Kind::Counter,
-            "Deprecated: always 0, because connections stay on one thread.",
-            ours.moved.value(),
-        );
         out.family(
             "synod_connections_closed_total",
             Kind::Counter,

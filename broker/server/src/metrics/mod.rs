@@ -84,8 +84,6 @@ pub struct ConnectionMetrics {
     pub open: Gauge,
     /// Connections accepted since the start.
     pub accepted: Counter,
-    /// Deprecated: always 0.
-    pub moved: Counter,
     /// Connections closed at once because a limit was reached.
     pub refused: Counter,
     /// Connections closed because they were idle too long.

@@ -208,7 +208,6 @@ impl Checked {
                         "partition": name,
                         "directory": path,
                         "intact": false,
-                        "sound": false,
                         "error": error,
                     })
                 }
@@ -272,8 +271,6 @@ fn json_report(path: &Path, report: &DirReport) -> Value {
         "partition": names::of_directory(path),
         "directory": path,
         "intact": report.is_intact(),
-        // The released name of the key.
-        "sound": report.is_intact(),
         "start_offset": report.start,
         "end_offset": report.end,
         "segments": segments,

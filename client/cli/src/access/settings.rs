@@ -78,8 +78,7 @@ impl Settings {
         let password = variable("SYNOD_CLIENT_PASSWORD")?.map(Source::Text);
         Ok(Self {
             tls: tls.transpose()?,
-            tls_authority: variable("SYNOD_CLIENT_TLS_CA")?
-                .or(variable("SYNOD_CLIENT_TLS_AUTHORITY")?),
+            tls_authority: variable("SYNOD_CLIENT_TLS_CA")?,
             tls_certificate: variable("SYNOD_CLIENT_TLS_CERTIFICATE")?,
             tls_key: variable("SYNOD_CLIENT_TLS_KEY")?,
             user: variable("SYNOD_CLIENT_USER")?,
