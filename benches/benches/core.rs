@@ -78,7 +78,7 @@ impl Group {
                     self.logs[index].extend(batches);
                     self.replicas[index].handle_written(write);
                 }
-                Output::Vow { write, .. } => self.replicas[index].handle_written(write),
+                Output::Promise { write, .. } => self.replicas[index].handle_written(write),
                 Output::Truncate { write, .. } | Output::RestartLog { write, .. } => {
                     self.replicas[index].handle_written(write);
                 }

@@ -41,7 +41,7 @@ fn journal(c: &mut Criterion) {
             round += 1;
             let ballot = Ballot { round, node: 1 };
             let promise = PersistedPromise { promised: ballot, accepted: ballot };
-            let promise = |p| JournalRecord::Vow { key: key(p), vow: promise };
+            let promise = |p| JournalRecord::Promise { key: key(p), promise };
             journal.submit_and_wait((0..10_000).map(promise).collect()).expect("a sync");
         });
     });

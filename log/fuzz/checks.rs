@@ -34,7 +34,7 @@ pub(crate) fn journal(content: &[u8]) -> bool {
     let (second, again) = open().expect("the journal reopens");
     assert_eq!(second.partitions(), &found);
     assert_eq!(again.incarnation, report.incarnation + 1);
-    assert_eq!((again.torn_size, again.mended_count), (0, 0), "repaired the first time");
+    assert_eq!((again.torn_size, again.repaired_count), (0, 0), "repaired the first time");
     true
 }
 

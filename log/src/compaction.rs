@@ -96,8 +96,8 @@ impl Compaction {
     /// Processes about `size` bytes of batches, and starts the writeback of the output.
     ///
     /// # Errors
-    /// [`LogError::Corrupt`] and [`LogError::Shortage`] end the compaction and harm nothing;
-    /// [`LogError::Io`] is a failure of the device.
+    /// [`LogError::Corrupt`] and [`LogError::ResourceExhausted`] end the compaction and harm
+    /// nothing; [`LogError::Io`] is a failure of the device.
     pub fn step(
         &mut self,
         size: usize,

@@ -156,7 +156,7 @@ pub enum DataDirError {
     },
     /// The `meta` file or the node identity file is corrupt.
     #[error("{}: {reason}; restore the file", .path.display())]
-    DamagedMeta {
+    CorruptMeta {
         /// The file.
         path: PathBuf,
         /// What is wrong with it.
@@ -552,7 +552,7 @@ fn read_meta(storage: &dyn Storage, path: &Path) -> Result<Meta, DataDirError> {
         MetaError::Newer(found) => {
             DataDirError::NewerFormat { path: path.to_owned(), found, supported: Meta::FORMAT }
         }
-        MetaError::Corrupt(reason) => DataDirError::DamagedMeta { path: file, reason },
+        MetaError::Corrupt(reason) => DataDirError::CorruptMeta { path: file, reason },
     })
 }
 

@@ -378,7 +378,7 @@ fn remove(
     let Some((last, others)) = paths.split_last() else { return note() };
     match note() {
         Ok(()) => remove_segments(storage, paths),
-        Err(LogError::Shortage { .. }) => {
+        Err(LogError::ResourceExhausted { .. }) => {
             give_up_space(storage, last, producers).map_err(LogError::io(last))?;
             remove_segments(storage, others)?;
             if let Some(dir) = last.parent() {

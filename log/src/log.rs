@@ -131,7 +131,7 @@ impl Log {
     /// Creates an empty log that starts at offset 0, durably, in an existing empty directory.
     ///
     /// # Errors
-    /// [`LogError::Shortage`] and [`LogError::Io`].
+    /// [`LogError::ResourceExhausted`] and [`LogError::Io`].
     pub fn create(storage: Arc<dyn Storage>, dir: &Path, config: LogConfig) -> LogResult<Self> {
         let interval = config.index_interval_size.get();
         let path = dir.to_owned();

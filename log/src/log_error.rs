@@ -13,7 +13,7 @@ pub enum LogError {
     /// A resource such as disk space or file descriptors is temporarily exhausted. Nothing was
     /// appended; a later append may succeed.
     #[error("{}: {source}", .path.display())]
-    Shortage {
+    ResourceExhausted {
         /// The affected file or directory.
         path: PathBuf,
         /// The underlying error.
@@ -121,7 +121,7 @@ impl LogError {
     /// Returns a closure that classifies an IO error as resource exhaustion or a device failure.
     pub(crate) fn io(path: &Path) -> impl FnOnce(io::Error) -> Self {
         move |source| match is_resource_exhausted(&source) {
-            true => Self::Shortage { path: path.to_owned(), source },
+            true => Self::ResourceExhausted { path: path.to_owned(), source },
             false => Self::Io { path: path.to_owned(), source },
         }
     }

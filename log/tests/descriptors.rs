@@ -20,7 +20,7 @@ fn append(log: &mut Log) -> Result<(), LogError> {
 fn is_short<T>(result: Result<T, LogError>) -> bool {
     match result {
         Ok(_) => false,
-        Err(LogError::Shortage { .. }) => true,
+        Err(LogError::ResourceExhausted { .. }) => true,
         Err(error) => panic!("{error}"),
     }
 }

@@ -67,7 +67,7 @@ impl Cluster {
         while let Some(output) = replica.poll_output() {
             match output {
                 Output::Send { to, message, .. } => self.network.push_back((node, to, message)),
-                Output::Vow { write, .. } => replica.handle_written(write),
+                Output::Promise { write, .. } => replica.handle_written(write),
                 Output::Append { write, batches } => {
                     log.extend(batches);
                     replica.handle_written(write);

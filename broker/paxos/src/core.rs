@@ -146,7 +146,7 @@ impl Core {
     pub(crate) fn write_promise(&mut self) -> WriteId {
         let (promised, accepted_ballot) = (self.promised, self.accepted_ballot);
         let write = self.writes.issue(Effect::Promise { promised, accepted_ballot });
-        self.emit(Output::Vow { write, promised, accepted_ballot });
+        self.emit(Output::Promise { write, promised, accepted_ballot });
         write
     }
 

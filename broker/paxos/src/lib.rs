@@ -39,7 +39,7 @@
 //! 1. **Drain** [`poll_output`](Replica::poll_output) after every input, before the next one: the
 //!    payload of an [`Output::Append`] is the payload of the message or the proposals that were
 //!    just passed in, or a suffix of it.
-//! 2. **Writes are one ordered stream.** [`Vow`](Output::Vow), [`Append`](Output::Append),
+//! 2. **Writes are one ordered stream.** [`Promise`](Output::Promise), [`Append`](Output::Append),
 //!    [`Truncate`](Output::Truncate) and [`RestartLog`](Output::RestartLog) become durable in the
 //!    order of their [`WriteId`]s: no write may be durable while an earlier one is not. Consecutive
 //!    appends may be written and synced together; between a log write and a promise, in either
@@ -87,7 +87,7 @@
 //!     }
 //!     while let Some(output) = replica.poll_output() {
 //!         match output {
-//!             Vow { .. } | Append { .. } | Truncate { .. } | RestartLog { .. } =>
+//!             Promise { .. } | Append { .. } | Truncate { .. } | RestartLog { .. } =>
 //!                 stream.submit(output),
 //!             Send { to, message, after } => outbox.send(to, message, after), // with its payload
 //!             Read { read, from, end, max_size } =>
@@ -159,7 +159,7 @@
 //! let node = NodeId(1);
 //! let mut replica = Replica::new(ReplicaConfig::new(node), Durable::default());
 //! replica.handle_leader_assigned(Ballot::new(1, node), ReplicaSet::new(&[node]))?;
-//! assert!(matches!(replica.poll_output(), Some(Output::Vow { write: WriteId(1), .. })));
+//! assert!(matches!(replica.poll_output(), Some(Output::Promise { write: WriteId(1), .. })));
 //!
 //! replica.handle_written(WriteId(1)); // its own promise is a quorum: it adopts its own log
 //! replica.handle_written(WriteId(2)); // and has accepted that under ballot 1
@@ -188,7 +188,7 @@
 //!     let from = replica.node();
 //!     while let Some(output) = replica.poll_output() {
 //!         match output {
-//!             Output::Vow { write, .. } | Output::Append { write, .. } => {
+//!             Output::Promise { write, .. } | Output::Append { write, .. } => {
 //!                 replica.handle_written(write)
 //!             }
 //!             Output::Send { to, message, .. } => network.push_back((from, to, message)),

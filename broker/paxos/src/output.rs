@@ -46,7 +46,7 @@ pub enum Role {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Output {
     /// Ordered write: make the promise durable in the journal.
-    Vow {
+    Promise {
         /// Place in the write stream.
         write: WriteId,
         /// The ballot promised.

@@ -42,7 +42,7 @@ pub fn sole_membership(
 }
 
 fn unfit(claimed: &ClaimedDir) -> DataDirError {
-    DataDirError::DamagedMeta {
+    DataDirError::CorruptMeta {
         path: claimed.path().to_owned(),
         reason: "its cluster membership is invalid",
     }

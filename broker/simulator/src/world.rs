@@ -332,7 +332,7 @@ impl World {
             let text = format!("{}: a decided log cannot be replayed: {concluded:?}", node(broker));
             return Err(Violation::new(s15_state::NAME, text));
         }
-        if let Err(PartitionError::Log(error @ LogError::Shortage { .. })) = &concluded {
+        if let Err(PartitionError::Log(error @ LogError::ResourceExhausted { .. })) = &concluded {
             let text = format!("{} ends: {error}", node(broker));
             return Err(Violation::new("a full disk ends no broker", text));
         }

@@ -191,7 +191,7 @@ fn listener(all: &Config, name: &str, values: &Values) -> Result<Option<Listener
     let (has_tls, has_oauth) = (protocol.has_tls(), listener.has_oauth());
     let missing = [
         ("tls.certificate", has_tls && tls.certificate.is_none()),
-        ("tls.ca_file", has_tls && tls.client_auth != ClientAuth::None && tls.authority.is_none()),
+        ("tls.ca_file", has_tls && tls.client_auth != ClientAuth::None && tls.ca_file.is_none()),
         ("oauth.jwks", has_oauth && oauth.jwks.is_none()),
         ("oauth.issuer", has_oauth && oauth.issuer.is_none()),
         ("oauth.audience", has_oauth && oauth.audience.is_none() && !oauth.allow_missing_audience),

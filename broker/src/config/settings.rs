@@ -355,15 +355,12 @@ static GENERAL: &[Setting] = &[
          brokers take over."
     ),
     setting!(storage.sync_threads, 1..=256, "Number of threads that sync files to disk."),
-    Setting {
-        key: "storage.wal_size",
-        ..setting!(
-            storage.carrier_size,
-            ByteSize(0)..=ByteSize(GIB),
-            "Size of each of a shard's two shared write-ahead log (WAL) files, which let small \
-         appends share one sync. 0: no WAL."
-        )
-    },
+    setting!(
+        storage.wal_size,
+        ByteSize(0)..=ByteSize(GIB),
+        "Size of each of a shard's two shared write-ahead log (WAL) files, which let small \
+     appends share one sync. 0: no WAL."
+    ),
     setting!(
         storage.wal_bypass,
         "When batches bypass the WAL, which saves bandwidth and takes more disk operations. auto: \

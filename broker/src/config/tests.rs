@@ -284,14 +284,14 @@ fn join_takes_several_addresses() {
     let undone = Layers { file: file(&shown).file, ..env([("SYNOD_JOIN", "")]) };
     assert_eq!(loaded(&undone).config.seeds().count(), 0);
     assert_eq!(problems(&file("join = 'a:9192,b'")).len(), 1);
-    let tls = "node_id = 4\npeers.tls = 'require'\ntls = { certificate = 'c', authority = 'a' }";
+    let tls = "node_id = 4\npeers.tls = 'require'\ntls = { certificate = 'c', ca_file = 'a' }";
     let unnamed = problems(&file(&format!("{tls}\njoin = '1@a:9192,b:9192'")));
     assert!(unnamed[0].contains("ID@HOST:PORT, with node_id set"), "{unnamed:?}");
 }
 
 #[test]
 fn joining_needs_mtls_wherever_clients_are_authenticated() {
-    let ssl = "tls = { certificate = 'c', authority = 'a' }\nlisteners = 'SSL://a:1'";
+    let ssl = "tls = { certificate = 'c', ca_file = 'a' }\nlisteners = 'SSL://a:1'";
     for (settings, is_needed) in [
         ("", false),
         (ssl, false),

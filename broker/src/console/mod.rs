@@ -208,7 +208,7 @@ fn client(
     if !listener.protocol.has_tls() {
         return Ok(client);
     }
-    let path = config.console.ca_file.as_deref().or(listener.tls.authority.as_deref());
+    let path = config.console.ca_file.as_deref().or(listener.tls.ca_file.as_deref());
     let tls = tokens::trusting(path, listener.tls.truststore_password.as_deref());
     Ok(client.tls(tls.map_err(|error| format!("{error}; set console.ca_file"))?))
 }

@@ -36,7 +36,7 @@ fn provider(config: &Config, oauth: &OAuthConfig, client_id: &str) -> Result<Pro
     let own = &config.console;
     let url =
         if config.http_has_tls() { "https://{host}/console" } else { "http://{host}/console" };
-    let tls = trusting(oauth.authority.as_deref(), None).map(|it| it.rustls_config());
+    let tls = trusting(oauth.ca_file.as_deref(), None).map(|it| it.rustls_config());
     Ok(Provider {
         issuer: oauth.issuer.as_deref().unwrap_or_default().into(),
         client_id: client_id.into(),

@@ -152,7 +152,7 @@ fn modules_import_downwards_only() {
         let place = |module: &str| lines.iter().position(|it| it.split(' ').any(|it| it == module));
         let inside = &path[root.len()..];
         let module = inside.split('/').next().unwrap_or_default().trim_end_matches(".rs");
-        if inside.contains("tests") || ["deprecated", "lib", "main"].contains(&module) {
+        if inside.contains("tests") || ["lib", "main"].contains(&module) {
             continue;
         }
         let Some(own) = place(module) else {
@@ -165,9 +165,7 @@ fn modules_import_downwards_only() {
                 violations.push(format!("{path}:{}: one `use` for each module", index + 1));
             }
             for imported in imported_modules(line.split("//").next().unwrap_or_default()) {
-                if ![module, "deprecated"].contains(&imported)
-                    && place(imported).is_none_or(|line| line >= own)
-                {
+                if module != imported && place(imported).is_none_or(|line| line >= own) {
                     let at = index + 1;
                     violations.push(format!("{path}:{at}: {module} must not import {imported}"));
                 }

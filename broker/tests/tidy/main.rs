@@ -219,14 +219,13 @@ const RETIRED_WORDS: [(&str, &str); 24] = [
 ];
 
 /// Released names that contain a retired word, as they appear in a line, and `Iterator::fold`.
-const RELEASED_NAMES: [&[&str]; 7] = [
-    // Variants and fields of the libraries, which cannot have aliases.
-    &["Vow", ".vow", "vow:", "Shortage", "Damaged", ".trouble", "trouble:", "mended_count"],
-    // Aliases of the client and of the simulator's command line.
-    &["as mistake_in_toml"],
-    &["ReplicaTrouble", "fn patience", "vow-not-synced", "gap-folded-over", "round-appointed"],
-    // A setting, a JSON key and a metric.
-    &["carrier_size", "CARRIER_SIZE", "damaged_count", "synod_partition_damaged_ranges"],
+const RELEASED_NAMES: [&[&str]; 6] = [
+    // Variants and a field of the client's `ReplicaStatus`, which are also JSON.
+    &["Shortage", "Damaged", ".trouble", "trouble:"],
+    // Removed names that the changelog lists.
+    &["`storage.carrier_size`", "`sound`"],
+    // A JSON key and a metric.
+    &["damaged_count", "synod_partition_damaged_ranges"],
     // Descriptions of error codes.
     &["damaged or malformed", "move is under way"],
     // Files of the data directory, in listings and errors.
@@ -236,17 +235,8 @@ const RELEASED_NAMES: [&[&str]; 7] = [
 
 /// Names on disk, between brokers, in JSON and in metric labels. They are allowed directly after a
 /// quotation mark, a backtick or a slash.
-const QUOTED_NAMES: [&str; 9] = [
-    "appointed",
-    "carrier",
-    "damage",
-    "enrolment",
-    "lineage",
-    "roster",
-    "shortage",
-    "sound",
-    "trouble",
-];
+const QUOTED_NAMES: [&str; 8] =
+    ["appointed", "carrier", "damage", "enrolment", "lineage", "roster", "shortage", "trouble"];
 
 /// The words of a line in lower case, with identifiers split at underscores and capitals.
 fn words_of(line: &str) -> Vec<String> {
@@ -281,8 +271,7 @@ fn retired_words_stay_out_of_code_and_docs() {
     let mut violations = Vec::new();
     for File { path, text } in rust_files().into_iter().chain(markdown_files()) {
         // The differential cases must match the names in what was recorded from Kafka.
-        if ["tests/tidy", "src/deprecated.rs", "/differential/"].iter().any(|it| path.contains(it))
-        {
+        if ["tests/tidy", "/differential/"].iter().any(|it| path.contains(it)) {
             continue;
         }
         let text = allowed.iter().fold(text, |text, name| text.replace(name, " "));

@@ -285,7 +285,7 @@ fn read_node_identity(
             found,
             supported: NodeIdentity::FORMAT,
         },
-        MetaError::Corrupt(reason) => DataDirError::DamagedMeta { path: file, reason },
+        MetaError::Corrupt(reason) => DataDirError::CorruptMeta { path: file, reason },
     })
 }
 

@@ -72,7 +72,7 @@ pub enum JournalOpenError {
         "the journal is corrupt at byte {position}: {reason}; this broker's persisted promises are \
          lost. Restore the file, or replace the broker with an empty data directory"
     )]
-    Damaged {
+    Corrupt {
         /// Where the corruption begins.
         position: u64,
         /// What is wrong.

@@ -38,11 +38,11 @@ pub struct PersistedPromise {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum JournalRecord {
     /// The partition's replica made a promise.
-    Vow {
+    Promise {
         /// The partition.
         key: PartitionKey,
         /// The promise.
-        vow: PersistedPromise,
+        promise: PersistedPromise,
     },
     /// Durability mark: the log is synced up to this offset. It may decrease: a lower mark is
     /// persisted before synced batches are truncated, or recovery would report corruption.
@@ -82,7 +82,7 @@ impl JournalRecord {
     #[must_use]
     pub fn key(&self) -> Option<PartitionKey> {
         match self {
-            Self::Vow { key, .. }
+            Self::Promise { key, .. }
             | Self::Mark { key, .. }
             | Self::Start { key, .. }
             | Self::Decided { key, .. }
@@ -99,7 +99,7 @@ impl JournalRecord {
     /// Bytes that [`JournalRecord::encode`] appends.
     pub(super) fn encoded_size(&self) -> usize {
         match self {
-            Self::Vow { .. } => 1 + 20 + 16,
+            Self::Promise { .. } => 1 + 20 + 16,
             Self::Mark { .. } | Self::Start { .. } | Self::Decided { .. } => 1 + 20 + 8,
             Self::Forget { .. } => 1 + 20,
             Self::Incarnation(_) => 1 + 8,
@@ -110,7 +110,7 @@ impl JournalRecord {
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         let end = out.len() + self.encoded_size();
         let kind = match self {
-            Self::Vow { .. } => 1,
+            Self::Promise { .. } => 1,
             Self::Mark { .. } => 2,
             Self::Start { .. } => 3,
             Self::Forget { .. } => 4,
@@ -124,7 +124,7 @@ impl JournalRecord {
             out.extend_from_slice(&key.partition.to_le_bytes());
         }
         match self {
-            Self::Vow { vow: PersistedPromise { promised, accepted }, .. } => {
+            Self::Promise { promise: PersistedPromise { promised, accepted }, .. } => {
                 for number in [promised.round, promised.node, accepted.round, accepted.node] {
                     out.extend_from_slice(&number.to_le_bytes());
                 }
@@ -142,9 +142,9 @@ impl JournalRecord {
     pub(super) fn decode(bytes: &mut &[u8]) -> Option<Self> {
         let kind = take::<1>(bytes)?[0];
         Some(match kind {
-            1 => Self::Vow {
+            1 => Self::Promise {
                 key: take_key(bytes)?,
-                vow: PersistedPromise {
+                promise: PersistedPromise {
                     promised: take_ballot(bytes)?,
                     accepted: take_ballot(bytes)?,
                 },
@@ -194,7 +194,7 @@ mod tests {
             accepted: Ballot { round: 4, node: u32::MAX },
         };
         for record in [
-            JournalRecord::Vow { key, vow: promise },
+            JournalRecord::Promise { key, promise },
             JournalRecord::Mark { key, durable_end: u64::MAX },
             JournalRecord::Start { key, offset: 1 << 40 },
             JournalRecord::Decided { key, end: 1 << 41 },

@@ -159,5 +159,5 @@ impl<'a> Scan<'a> {
 }
 
 fn corrupted(position: usize, reason: &'static str) -> JournalOpenError {
-    JournalOpenError::Damaged { position: position as u64, reason }
+    JournalOpenError::Corrupt { position: position as u64, reason }
 }

@@ -10,7 +10,7 @@ use crate::key::PartitionKey;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct PartitionDurable {
     /// The last promise, if the replica ever made one.
-    pub vow: Option<PersistedPromise>,
+    pub promise: Option<PersistedPromise>,
     /// The last durability mark: first offset that is not known to be synced. 0 without a mark.
     pub mark: u64,
     /// Everything before this offset is deleted, whether or not the log was trimmed so far.
@@ -23,8 +23,8 @@ impl PartitionDurable {
     /// The minimal records that reproduce this state.
     fn records(&self, key: PartitionKey) -> impl Iterator<Item = JournalRecord> {
         let is_kept = |promise: PersistedPromise| promise.accepted <= promise.promised;
-        assert!(self.vow.is_none_or(is_kept), "accepted ballot above the promised one");
-        let promise = self.vow.map(|promise| JournalRecord::Vow { key, vow: promise });
+        assert!(self.promise.is_none_or(is_kept), "accepted ballot above the promised one");
+        let promise = self.promise.map(|promise| JournalRecord::Promise { key, promise });
         let start = (self.start > 0).then_some(JournalRecord::Start { key, offset: self.start });
         let end = self.decided_end;
         let decided = (end > 0).then_some(JournalRecord::Decided { key, end });
@@ -74,8 +74,8 @@ impl State {
     fn apply_one(&mut self, record: &JournalRecord, undo: &mut Undo) -> bool {
         self.closed = false;
         match *record {
-            JournalRecord::Vow { key, vow: promise } => {
-                let known = self.edit(key, undo).vow.replace(promise).unwrap_or_default();
+            JournalRecord::Promise { key, promise } => {
+                let known = self.edit(key, undo).promise.replace(promise).unwrap_or_default();
                 let forward =
                     promise.promised >= known.promised && promise.accepted >= known.accepted;
                 if !forward || promise.accepted > promise.promised {
@@ -138,7 +138,7 @@ mod tests {
     fn promise(promised: u32, accepted: u32) -> JournalRecord {
         let ballot = |round| Ballot { round, node: 1 };
         let promise = PersistedPromise { promised: ballot(promised), accepted: ballot(accepted) };
-        JournalRecord::Vow { key: key(0), vow: promise }
+        JournalRecord::Promise { key: key(0), promise }
     }
 
     #[test]

@@ -51,7 +51,7 @@ pub struct JournalReport {
     /// Bytes of an unacknowledged torn write that were zeroed.
     pub torn_size: u64,
     /// Corrupt copies that were repaired from the intact ones.
-    pub mended_count: u64,
+    pub repaired_count: u64,
     /// The journal's progress before it was opened.
     pub progress: JournalProgress,
 }
@@ -166,7 +166,7 @@ impl JournalStore {
             incarnation: recovered.state.incarnation + 1,
             clean: recovered.state.closed,
             torn_size: recovered.torn.map_or(0, |torn| torn.end - torn.start),
-            mended_count: recovered.repairs.len() as u64,
+            repaired_count: recovered.repairs.len() as u64,
             progress: JournalProgress::new(recovered.header.generation, recovered.sequence),
         };
         if recovered.state.incarnation == 0 {

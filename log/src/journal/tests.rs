@@ -28,7 +28,7 @@ fn key(partition: u32) -> PartitionKey {
 fn promise(partition: u32, promised: u32, accepted: u32) -> JournalRecord {
     let promised = Ballot { round: promised, node: 1 };
     let accepted = Ballot { round: accepted, node: 1 };
-    JournalRecord::Vow { key: key(partition), vow: PersistedPromise { promised, accepted } }
+    JournalRecord::Promise { key: key(partition), promise: PersistedPromise { promised, accepted } }
 }
 
 fn mark(partition: u32, durable_end: u64) -> JournalRecord {
@@ -62,7 +62,7 @@ impl Choices {
         for _ in 0..self.below(8) {
             let partition = self.below(5) as u32;
             let known = after.partitions.get(&key(partition)).copied().unwrap_or_default();
-            let known = known.vow.unwrap_or_default();
+            let known = known.promise.unwrap_or_default();
             let record = match self.below(10) {
                 0..5 => {
                     let promised = known.promised.round + self.below(3) as u32;
@@ -232,7 +232,7 @@ fn any_single_flipped_bit_is_repaired() {
             if position % 8 == bit {
                 drop(store);
                 let (_, report) = open(&disk).expect("repaired");
-                assert_eq!((report.mended_count, report.torn_size), (0, 0), "byte {position}");
+                assert_eq!((report.repaired_count, report.torn_size), (0, 0), "byte {position}");
             }
         }
     }
@@ -256,7 +256,7 @@ fn lost_sectors_are_rejected_or_leave_a_prefix() {
                     let last = content.iter().rposition(|byte| *byte != 0).expect("frames");
                     assert!(start + 1024 > last, "sector {start} from {from} is not at the end");
                 }
-                Err(JournalOpenError::Damaged { .. } | JournalOpenError::BadHeader) => refused += 1,
+                Err(JournalOpenError::Corrupt { .. } | JournalOpenError::BadHeader) => refused += 1,
                 Err(error) => panic!("sector {start} from {from}: {error}"),
             }
         }
@@ -290,7 +290,7 @@ fn lost_and_misdirected_writes_are_detected_or_leave_a_prefix() {
                 assert!(prefixes.iter().any(known), "seed {seed}: state is not a prefix");
                 whole += u32::from(store.partitions() == &state.partitions);
             }
-            Err(JournalOpenError::Damaged { .. } | JournalOpenError::BadHeader) => refused += 1,
+            Err(JournalOpenError::Corrupt { .. } | JournalOpenError::BadHeader) => refused += 1,
             Err(error) => panic!("seed {seed}: {error}"),
         }
     }
@@ -327,7 +327,7 @@ fn full_disk_rejects_only_writes_beyond_the_preallocated_space() {
     disk.kill();
     disk.set_capacity(None);
     let (mut store, _) = open(&disk).expect("healthy");
-    let known = store.partitions()[&key(0)].vow.expect("promised");
+    let known = store.partitions()[&key(0)].promise.expect("promised");
     assert_eq!(known.promised.round, round);
     store.write(&[promise(0, round + 1, 0)]).expect("space again");
 }
@@ -413,7 +413,7 @@ fn foreign_newer_and_headerless_files_get_distinct_errors() {
         assert!(matches!(open_content(&content[..size]), Err(JournalOpenError::BadHeader)));
     }
     let cut = &content[..FRAMES_START as usize];
-    assert!(matches!(open_content(cut), Err(JournalOpenError::Damaged { .. })));
+    assert!(matches!(open_content(cut), Err(JournalOpenError::Corrupt { .. })));
     let missing = MemoryStorage::new(0);
     assert!(matches!(open(&missing), Err(JournalOpenError::Io(_))));
 }
@@ -457,7 +457,7 @@ fn frames_with_arbitrary_payloads_are_applied_or_rejected() {
         content.resize(content.len() + 100, 0);
         match open_content(&content) {
             Ok(_) => opened += 1,
-            Err(JournalOpenError::Damaged { .. }) => refused += 1,
+            Err(JournalOpenError::Corrupt { .. }) => refused += 1,
             Err(error) => panic!("seed {seed}: {error}"),
         }
     }

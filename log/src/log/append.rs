@@ -29,7 +29,7 @@ impl Log {
     /// next sync.
     ///
     /// # Errors
-    /// [`LogError::Shortage`] leaves the log as it was, and it may be tried again.
+    /// [`LogError::ResourceExhausted`] leaves the log as it was, and it may be tried again.
     /// [`LogError::NotContiguous`] if the batches do not continue the log, [`LogError::Faulty`] and
     /// [`LogError::Poisoned`] if nothing may be appended; [`LogError::Io`] poisons the log.
     pub fn append(&mut self, batches: &[Batch]) -> LogResult<()> {

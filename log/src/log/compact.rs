@@ -92,8 +92,8 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError::Io`](crate::LogError::Io) poisons the log. With
-    /// [`LogError::Shortage`](crate::LogError::Shortage) there is no space for a new active
-    /// segment, and the log is as it was.
+    /// [`LogError::ResourceExhausted`](crate::LogError::ResourceExhausted) there is no space for a
+    /// new active segment, and the log is as it was.
     pub fn compact(
         &mut self,
         upto: u64,

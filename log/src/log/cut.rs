@@ -23,7 +23,7 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError::OutOfRange`] and [`LogError::InsideBatch`] change nothing; all others poison the
-    /// log. After [`LogError::Shortage`] it may be opened again.
+    /// log. After [`LogError::ResourceExhausted`] it may be opened again.
     pub fn truncate(&mut self, end: u64) -> LogResult<()> {
         self.refuse_if_poisoned()?;
         if end < self.start() || end > self.end() {
@@ -160,7 +160,7 @@ impl Log {
             _ => self.inherit_at(segments[dropped].base()),
         };
         match inherited.and_then(|()| self.start_file.raise(new_start)) {
-            Ok(()) | Err(LogError::Shortage { .. }) => {}
+            Ok(()) | Err(LogError::ResourceExhausted { .. }) => {}
             Err(LogError::Io { path, source }) => return Err(self.poison(source, &path)),
             Err(error) => return Err(error),
         }
@@ -236,9 +236,9 @@ impl Log {
     /// as [`ProducerStates::image_with_markers`] encodes it; it replaces the local state.
     ///
     /// # Errors
-    /// [`LogError::OutOfRange`] if `offset` lies before the log's end; [`LogError::Shortage`]
-    /// before anything was dropped, or with the log poisoned: then it may be opened again;
-    /// [`LogError::Io`] poisons the log.
+    /// [`LogError::OutOfRange`] if `offset` lies before the log's end;
+    /// [`LogError::ResourceExhausted`] before anything was dropped, or with the log poisoned: then
+    /// it may be opened again; [`LogError::Io`] poisons the log.
     pub fn restart_at(&mut self, offset: u64, producers: &[u8]) -> LogResult<()> {
         self.refuse_if_poisoned()?;
         let end = self.faulty.as_ref().map_or(self.end(), |f| f.end);

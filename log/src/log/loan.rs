@@ -18,7 +18,7 @@ impl Loan {
         let mut log = lock(&self.0);
         let log = log.as_mut()?;
         let result = change(log);
-        log.maintenance.short |= matches!(result, Err(LogError::Shortage { .. }));
+        log.maintenance.short |= matches!(result, Err(LogError::ResourceExhausted { .. }));
         Some(result)
     }
 }

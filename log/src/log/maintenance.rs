@@ -218,7 +218,7 @@ impl Log {
                 Ok(())
             }
             Ok(()) => Ok(()),
-            Err(LogError::Shortage { .. }) => {
+            Err(LogError::ResourceExhausted { .. }) => {
                 self.maintenance.short = true;
                 if done.kind == WorkKind::SegmentSync {
                     self.maintenance.segment_sync = None;

@@ -20,7 +20,7 @@ impl Log {
         let Some(new_start) = self.retention_start(now_ms, upto) else { return Ok(None) };
         if new_start == self.end() {
             match self.roll() {
-                Err(LogError::Shortage { .. }) => return Ok(None),
+                Err(LogError::ResourceExhausted { .. }) => return Ok(None),
                 rolled => rolled?,
             }
         }
@@ -84,7 +84,7 @@ impl Log {
     /// are deleted. Waits for the disk.
     ///
     /// # Errors
-    /// [`LogError::Io`] poisons the log; [`LogError::Shortage`] leaves it as it was.
+    /// [`LogError::Io`] poisons the log; [`LogError::ResourceExhausted`] leaves it as it was.
     pub fn roll(&mut self) -> LogResult<()> {
         if self.active.size() == 0 {
             return Ok(());

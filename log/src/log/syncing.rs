@@ -180,8 +180,8 @@ impl Log {
     ///
     /// # Errors
     /// The sync's error. It poisons the log, because unsynced data may have been lost, and the
-    /// process has to exit. The exception is [`LogError::Shortage`]: that sync is retried after the
-    /// next [`Log::tick`].
+    /// process has to exit. The exception is [`LogError::ResourceExhausted`]: that sync is retried
+    /// after the next [`Log::tick`].
     ///
     /// # Panics
     /// If the job was not polled from this log, or was handed back twice.
@@ -203,7 +203,7 @@ impl Log {
             Err(error) => {
                 // Resource exhaustion is found before anything is synced: the next job covers the
                 // same.
-                let is_short = matches!(error, LogError::Shortage { .. });
+                let is_short = matches!(error, LogError::ResourceExhausted { .. });
                 self.maintenance.sync_waits = is_short;
                 self.poisoned |= !is_short;
                 self.syncs.remove(at);
@@ -266,7 +266,7 @@ fn release_requests(InWal { segment, end_position, copy }: InWal) -> LogResult<(
     let Some(file) = segment.kept_file() else { return Ok(()) };
     match file.replace(copy, end_position).map_err(LogError::io(segment.path())) {
         // The batches are durable all the same, and the next sync tries again.
-        Err(LogError::Shortage { .. }) => Ok(()),
+        Err(LogError::ResourceExhausted { .. }) => Ok(()),
         result => segment.ignore_if_dropped(result),
     }
 }

@@ -104,7 +104,7 @@ fn a_late_segment_sync_is_ignored_after_a_failed_truncation() {
     log.want_segment_sync();
     let late = maintain_until(&mut log, WorkKind::SegmentSync);
     disk.schedule(disk.operation_count(), Fault::DiskFull);
-    assert!(matches!(log.truncate(1), Err(LogError::Shortage { .. })));
+    assert!(matches!(log.truncate(1), Err(LogError::ResourceExhausted { .. })));
     log.handle_background(late.run()).expect("a healthy disk");
 }
 

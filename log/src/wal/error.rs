@@ -38,7 +38,7 @@ pub enum WalError {
          an empty data directory",
         .path.display()
     )]
-    Damaged {
+    Corrupt {
         /// The file.
         path: PathBuf,
         /// Where the corruption begins.

@@ -52,7 +52,7 @@ pub(super) struct Content {
 /// in which they were used.
 ///
 /// # Errors
-/// `NewerFormat`, `Damaged`.
+/// `NewerFormat`, `Corrupt`.
 pub(super) fn recover(files: Vec<Content>) -> Result<(Pieces, Vec<Content>), WalError> {
     assert!(files.len() <= 2, "a WAL has two files");
     let mut used = Vec::new();
@@ -268,5 +268,5 @@ impl Scan<'_> {
 }
 
 fn corrupted(file: &Content, position: usize, reason: &'static str) -> WalError {
-    WalError::Damaged { path: file.path.clone(), position: position as u64, reason }
+    WalError::Corrupt { path: file.path.clone(), position: position as u64, reason }
 }

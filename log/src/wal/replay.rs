@@ -145,7 +145,7 @@ fn generation(storage: &dyn Storage, path: &Path) -> Result<u64, WalError> {
     match Header::find(&head) {
         HeaderFound::Good(header) => Ok(header.seal.generation),
         HeaderFound::Unused => Ok(0),
-        HeaderFound::Newer(_) | HeaderFound::Unreadable => Err(WalError::Damaged {
+        HeaderFound::Newer(_) | HeaderFound::Unreadable => Err(WalError::Corrupt {
             path: path.to_owned(),
             position: 0,
             reason: "its header cannot be read",

@@ -336,9 +336,11 @@ impl Wal {
             && let Some(round) = self.in_flight.pop_front()
         {
             match result {
-                Err(LogError::Shortage { .. }) if self.in_flight.is_empty() => self.undo(round),
+                Err(LogError::ResourceExhausted { .. }) if self.in_flight.is_empty() => {
+                    self.undo(round)
+                }
                 // Later frames may be on the disk, so its number cannot be used again.
-                Err(error @ LogError::Shortage { .. }) => {
+                Err(error @ LogError::ResourceExhausted { .. }) => {
                     return Err(LogError::io(&self.paths[self.current])(io::Error::other(error)));
                 }
                 result => result.map(|()| self.complete(round, &mut outcomes))?,
@@ -533,7 +535,7 @@ impl Wal {
         let slot = &mut self.slots[at.unwrap_or_default()];
         let is_erasure = prepared.end <= slot.prepared_end;
         let file = match prepared.result {
-            Err(LogError::Shortage { .. }) => {
+            Err(LogError::ResourceExhausted { .. }) => {
                 self.disk_full = true;
                 if is_erasure {
                     slot.erase_end = slot.erase_end.max(prepared.end);

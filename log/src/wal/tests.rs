@@ -178,7 +178,7 @@ fn flipped_bit_is_reported_unless_it_is_in_a_single_copy_last_frame() {
                     dropped += 1;
                 }
                 Ok(found) => lost += u32::from(!check(&found, &expected, &what)),
-                Err(WalError::Damaged { .. }) => refused += 1,
+                Err(WalError::Corrupt { .. }) => refused += 1,
                 Err(error) => panic!("{what}: {error}"),
             }
         }
@@ -202,7 +202,7 @@ fn lost_sector_is_harmless_or_reported_or_rejects_the_file() {
                     true => whole += 1,
                     false => lost += 1,
                 },
-                Err(WalError::Damaged { .. }) => refused += 1,
+                Err(WalError::Corrupt { .. }) => refused += 1,
                 Err(error) => panic!("{start} from {from}: {error}"),
             }
         }
@@ -231,7 +231,7 @@ fn corruption_below_the_floor_is_ignored() {
                 assert_eq!(ends(&found, 0), [7, 8], "sector at {sector}");
                 harmless += 1;
             }
-            Err(WalError::Damaged { .. }) => refused += 1,
+            Err(WalError::Corrupt { .. }) => refused += 1,
             Err(error) => panic!("{error}"),
         }
     }
@@ -259,7 +259,7 @@ fn next_files_header_reveals_a_corrupt_last_frame() {
     let found = read(&[&file, &second]).expect("the loss is reported");
     assert!(!check(&found, &expected, "the last frame is corrupt"));
     file[last - 500..last + 100].fill(0);
-    assert!(matches!(read(&[&file, &second]), Err(WalError::Damaged { .. })));
+    assert!(matches!(read(&[&file, &second]), Err(WalError::Corrupt { .. })));
     // The newer file is also valid without the older one.
     assert_eq!(ends(&read(&[&second]).expect("the older one was removed"), 0), [5]);
 }
@@ -276,7 +276,7 @@ fn corrupt_missing_duplicate_and_newer_headers_are_distinguished() {
     let one_copy = with(0, &[0; SECTOR_SIZE]);
     assert_eq!(ends(&read(&[&first, &one_copy]).expect("one copy is left"), 0).len(), 5);
     let none = with(0, &[0; 2 * SECTOR_SIZE]);
-    let refused = |files: &[&[u8]]| matches!(read(files), Err(WalError::Damaged { .. }));
+    let refused = |files: &[&[u8]]| matches!(read(files), Err(WalError::Corrupt { .. }));
     assert!(refused(&[&second, &[0; 4096]]), "its header is gone");
     assert!(!refused(&[&first, &none]), "never used");
     assert!(refused(&[&first, &with(0, &[1; 2 * SECTOR_SIZE])]));

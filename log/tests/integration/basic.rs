@@ -456,7 +456,7 @@ fn a_full_disk_is_an_ordinary_error() {
         let batch = BatchSpec::new(log.end(), 10).body(vec![3; 1000]).batch();
         match log.append(&[batch]) {
             Ok(()) => {}
-            Err(LogError::Shortage { .. }) => refused += 1,
+            Err(LogError::ResourceExhausted { .. }) => refused += 1,
             Err(error) => panic!("{error}"),
         }
         run_background(&mut log);
@@ -516,7 +516,10 @@ fn roll_that_fails_on_a_full_disk_leaves_no_segment() {
         sync(&mut log);
         run_background(&mut log);
         simulated.set_capacity(Some(0));
-        assert!(matches!(append(4_000, &mut log), Err(LogError::Shortage { .. })), "a roll");
+        assert!(
+            matches!(append(4_000, &mut log), Err(LogError::ResourceExhausted { .. })),
+            "a roll"
+        );
         append(100, &mut log).expect("there is space in the old segment");
         let mark = sync(&mut log);
         drop(log);

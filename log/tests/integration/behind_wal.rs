@@ -268,7 +268,7 @@ fn a_reader_that_outlives_its_log_writes_nothing() {
 fn the_write_of_a_buffer_is_retried_only_after_a_full_disk() {
     let mut fixture = Fixture::with_buffered_batches();
     fixture.disk.aim(Path::new(SEGMENT), Fault::DiskFull).expect("a file");
-    assert!(matches!(fixture.log.sync_segments(), Err(LogError::Shortage { .. })));
+    assert!(matches!(fixture.log.sync_segments(), Err(LogError::ResourceExhausted { .. })));
     assert_eq!(read_all(&fixture.log.view(), 0, 6), fixture.batches);
     assert_eq!(fixture.log.sync_segments().expect("synced"), 6);
     assert_eq!(fixture.written_count(), 6);
@@ -284,7 +284,7 @@ fn a_full_disk_rejects_the_append_that_would_grow_the_file_and_keeps_the_buffer(
     let mut fixture = Fixture::with_buffered_batches();
     fixture.disk.set_capacity(Some(0));
     let refused = fixture.log.append(&[BatchSpec::new(6, 1).body(vec![1; 4000]).batch()]);
-    assert!(matches!(refused, Err(LogError::Shortage { .. })));
+    assert!(matches!(refused, Err(LogError::ResourceExhausted { .. })));
     let mark = fixture.log.sync_segments().expect("needs no space");
     assert_eq!((mark, fixture.written_count()), (6, 6));
 }

@@ -293,7 +293,7 @@ fn retention_works_on_a_full_disk() {
     let used = storage.list(DIR.as_ref()).expect("listed").iter().map(|e| e.size).sum();
     memory.set_capacity(Some(used));
     let full = log.append(&batches(30..40, 1));
-    assert!(matches!(full, Err(LogError::Shortage { .. })), "{full:?}");
+    assert!(matches!(full, Err(LogError::ResourceExhausted { .. })), "{full:?}");
     let start = log.retain(0, 30).expect("retained").expect("moved");
     run_background(&mut log);
     log.tick(0);

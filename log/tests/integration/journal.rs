@@ -23,9 +23,9 @@ fn key(partition: u32) -> PartitionKey {
 
 fn promise(partition: u32, round: u32) -> JournalRecord {
     let ballot = Ballot { round, node: 1 };
-    JournalRecord::Vow {
+    JournalRecord::Promise {
         key: key(partition),
-        vow: PersistedPromise { promised: ballot, accepted: ballot },
+        promise: PersistedPromise { promised: ballot, accepted: ballot },
     }
 }
 
@@ -123,7 +123,7 @@ fn threads_share_syncs_and_lose_nothing() {
     drop(journal);
     let found = dir.open(JournalConfig::default()).partitions;
     assert_eq!(found.len(), THREADS as usize);
-    assert!(found.values().all(|known| known.vow.unwrap().promised.round == ROUNDS));
+    assert!(found.values().all(|known| known.promise.unwrap().promised.round == ROUNDS));
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn a_full_queue_makes_submitters_wait_and_loses_nothing() {
     submitter.join().unwrap();
     journal.close().unwrap();
     let found = dir.open(JournalConfig::default()).partitions;
-    assert!((0..1000).all(|at| found[&key(at)].vow.unwrap().promised.round == 400));
+    assert!((0..1000).all(|at| found[&key(at)].promise.unwrap().promised.round == 400));
 }
 
 #[test]
@@ -254,7 +254,7 @@ fn rejected_submission_does_not_affect_the_rest_of_its_group() {
     assert!(matches!(journal.submit_and_wait(many), Err(JournalError::TooLarge { .. })));
     drop(journal);
     let found = dir.open(JournalConfig::default()).partitions;
-    assert_eq!(found[&key(0)].vow.unwrap().promised.round, 5);
+    assert_eq!(found[&key(0)].promise.unwrap().promised.round, 5);
     assert!(found.contains_key(&key(1)) && found.contains_key(&key(2)));
 }
 
@@ -277,7 +277,7 @@ fn the_golden_journal_still_opens() {
     assert_eq!(report.incarnation, 2);
     let known = store.partitions();
     assert_eq!(known.len(), 2);
-    assert_eq!(known[&key(0)].vow.unwrap().promised, Ballot { round: 9, node: 1 });
+    assert_eq!(known[&key(0)].promise.unwrap().promised, Ballot { round: 9, node: 1 });
     assert_eq!((known[&key(1)].mark, known[&key(1)].start), (1 << 40, 77));
     // And this build writes the same bytes.
     let again = MemoryStorage::new(1);
@@ -313,5 +313,5 @@ fn journal_keeps_format_1_until_it_gets_a_decided_end() {
     disk.crash();
     assert_eq!(format(), 2);
     let known = open().partitions()[&key(0)];
-    assert_eq!((known.vow.unwrap().promised.round, known.mark, known.decided_end), (8, 4, 3));
+    assert_eq!((known.promise.unwrap().promised.round, known.mark, known.decided_end), (8, 4, 3));
 }

@@ -189,7 +189,7 @@ impl Run {
                 self.model.end = end;
                 self.model.sequences = sequences;
             }
-            Err(LogError::Shortage { .. }) => {
+            Err(LogError::ResourceExhausted { .. }) => {
                 self.note("disk full".to_owned());
                 assert_eq!(self.log().epochs().latest(), latest);
                 self.log().tick(0);
@@ -222,7 +222,7 @@ impl Run {
             match self.log().stage(batch, piece_size) {
                 Ok(true) => break,
                 Ok(false) => {}
-                Err(LogError::Shortage { .. }) => self.note("disk full".to_owned()),
+                Err(LogError::ResourceExhausted { .. }) => self.note("disk full".to_owned()),
                 Err(error) => panic!("stage: {error}"),
             }
         }

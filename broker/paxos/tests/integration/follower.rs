@@ -111,7 +111,8 @@ fn a_repeated_promise_is_not_written_again_but_waits_for_writes_in_flight() {
     replica.handle_message(LEADER, prepare(b5())).unwrap();
     replica.handle_message(LEADER, prepare(b5())).unwrap();
     let all = outputs(&mut replica);
-    let promise_writes = all.iter().filter(|output| matches!(output, Output::Vow { .. })).count();
+    let promise_writes =
+        all.iter().filter(|output| matches!(output, Output::Promise { .. })).count();
     assert_eq!(promise_writes, 1);
     let waits = |output: &&Output| matches!(output, Output::Send { after: Some(WriteId(1)), .. });
     assert_eq!(all.iter().filter(waits).count(), 2, "{all:?}");
@@ -183,7 +184,7 @@ fn adopt_appends_before_it_persists_the_accepted_ballot() {
     replica.handle_message(LEADER, Message::Adopt(adopt(2, Some(1), 4, 3))).unwrap();
     let all = outputs(&mut replica);
     assert!(matches!(all[0], Output::Append { write: WriteId(2), .. }), "{all:?}");
-    assert!(matches!(all[1], Output::Vow { write: WriteId(3), .. }), "{all:?}");
+    assert!(matches!(all[1], Output::Promise { write: WriteId(3), .. }), "{all:?}");
     replica.handle_written(WriteId(2));
     assert_eq!(outputs(&mut replica), vec![], "not accepted before the promise is durable");
     replica.handle_written(WriteId(3));
@@ -353,7 +354,7 @@ fn faulty_range_is_cleared_only_after_the_acceptance_is_persisted() {
         .into_iter()
         .map(|output| match output {
             Output::Append { .. } => "append",
-            Output::Vow { .. } => "promise",
+            Output::Promise { .. } => "promise",
             Output::Truncate { end: 4, .. } => "lower the mark",
             _ => "other",
         })

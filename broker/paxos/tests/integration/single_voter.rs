@@ -41,7 +41,7 @@ fn single_voter_runs_both_phases_and_decides_after_the_sync() {
     assert_eq!(
         outputs(&mut replica),
         vec![
-            Output::Vow { write: WriteId(1), promised: ballot, accepted_ballot: Ballot::ZERO },
+            Output::Promise { write: WriteId(1), promised: ballot, accepted_ballot: Ballot::ZERO },
             Output::RoleChanged { role: Role::Candidate, ballot },
         ]
     );
@@ -54,7 +54,7 @@ fn single_voter_runs_both_phases_and_decides_after_the_sync() {
     assert_eq!(
         outputs(&mut replica),
         vec![
-            Output::Vow { write: WriteId(2), promised: ballot, accepted_ballot: ballot },
+            Output::Promise { write: WriteId(2), promised: ballot, accepted_ballot: ballot },
             Output::RoleChanged { role: Role::Leader { ready: false, quorum: true }, ballot },
         ]
     );

@@ -73,7 +73,7 @@ pub(super) fn open_storage(
     if report.replayed_count > 0 || report.lost_count > 0 {
         tracing::info!(?report, "replayed the shared WAL into the partition logs");
     }
-    let uses_wal = note_wal_use(&data_dir, config.storage.carrier_size.0 > 0)?;
+    let uses_wal = note_wal_use(&data_dir, config.storage.wal_size.0 > 0)?;
     let pool = SyncPool::spawn(config.storage.sync_threads).map_err(ServeError::Thread)?;
     let pool = Arc::new(pool);
     let purged = data_dir.clone();

@@ -207,7 +207,7 @@ impl Repair {
         device.create_dir(&path)?;
         let mut log = Log::create(device.clone(), &path, LogConfig::default())?;
         log.restart_at(start, &[])?;
-        let promise = self.storage.recovered.get(&METADATA_KEY).and_then(|it| it.vow);
+        let promise = self.storage.recovered.get(&METADATA_KEY).and_then(|it| it.promise);
         let round = i32::try_from(promise.unwrap_or_default().accepted.round)?;
         let snapshot = image.parts().into_iter().flatten().flat_map(|part| part(image));
         let records: Vec<_> = snapshot.map(|record| MetadataImage::encode(&record)).collect();

@@ -44,7 +44,7 @@ impl Storage {
     /// A shard's WAL, without files as yet.
     pub(super) fn new_wal(&self, shard: usize, config: &Config) -> Wal {
         let (device, dir) = (self.data_dir.storage().clone(), self.data_dir.wal_path());
-        let size = if self.uses_wal { config.storage.carrier_size.0 } else { 0 };
+        let size = if self.uses_wal { config.storage.wal_size.0 } else { 0 };
         let size = if shard == config.shards { size.min(METADATA_WAL_SIZE) } else { size };
         Wal::new(device, &dir, shard, self.wal_salt, size)
             .with_memory_limit(config.wal_memory_size())

@@ -112,7 +112,7 @@ impl Remote {
 }
 
 fn trusting(config: &OAuthConfig) -> Result<Arc<ClientConfig>, String> {
-    let authorities = match &config.authority {
+    let authorities = match &config.ca_file {
         Some(path) => Content::read(path)?.parse(pem::authorities)?,
         None => pem::system_authorities()?,
     };
@@ -158,7 +158,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let config = OAuthConfig {
             jwks: Some(format!("https://{}/keys?a", listener.local_addr().unwrap()).into()),
-            authority: Some(authority.path().into()),
+            ca_file: Some(authority.path().into()),
             ..OAuthConfig::default()
         };
         tokio::spawn(issuer(listener, tls.into()));

@@ -75,7 +75,7 @@ impl Security {
             PeerSecurity::load(config, &mut watcher).map_err(|it| format!("peers: {it}"))?;
         let http = HttpSecurity::load(config, &mut watcher).map_err(|it| format!("HTTP: {it}"))?;
         let acl = &config.acl;
-        if acl.enabled && acl.super_users.is_empty() && !acl.allow_without_rules {
+        if acl.enabled && acl.super_users.is_empty() && !acl.allow_if_no_acl_found {
             tracing::warn!(
                 "acl.super_users is empty: only principals with Alter on the cluster can change ACLs"
             );

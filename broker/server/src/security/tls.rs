@@ -50,7 +50,7 @@ pub(super) fn watch_preferring<T: Send + Sync + 'static>(
     let client_auth = config.client_auth;
     let chain = config.certificate.as_deref().ok_or("tls.certificate is not set")?;
     let key = config.key.as_deref().unwrap_or(chain);
-    let authority = config.authority.as_deref().filter(|_| client_auth != ClientAuth::None);
+    let authority = config.ca_file.as_deref().filter(|_| client_auth != ClientAuth::None);
     let paths: Vec<&Path> = [chain, key].into_iter().chain(authority).collect();
     let (mut is_first, config) = (true, config.clone());
     watcher.watch(&paths, move |files| {

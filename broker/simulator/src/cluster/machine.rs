@@ -422,7 +422,7 @@ impl Machine {
 fn held(process: &Process, key: PartitionKey) -> Option<Held> {
     let partition = process.replica(key)?;
     let journaled = process.journal.partition(key);
-    let promise = journaled.vow.unwrap_or_default();
+    let promise = journaled.promise.unwrap_or_default();
     // What a disk held and has lost to corruption still counts: up to the mark its replica says
     // that it is faulty, also after a crash in the middle of the repair, and denies nothing.
     let durable_end = partition.log().durable_end().max(journaled.mark);

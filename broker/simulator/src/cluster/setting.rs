@@ -73,7 +73,7 @@ impl Setting {
         for (name, ms) in [("session.timeout", "1000"), ("assignment.interval", "50")] {
             config.group_defaults.insert(format!("group.consumer.{name}.ms"), ms.into());
         }
-        config.storage.carrier_size.0 = u64::from(options.workload.wal);
+        config.storage.wal_size.0 = u64::from(options.workload.wal);
         config.object_store.url = options.workload.archives.then(|| "file:///simulated".into());
         config.object_store.upload_interval = Duration::from_millis(300);
         config.object_store.cleanup_interval = Duration::from_millis(700);

@@ -336,6 +336,6 @@ impl crate::cluster::machine::Machine {
         let (store, _) =
             synod_log::journal::JournalStore::open(Arc::new(disk), path, self.identity?).ok()?;
         let durable = store.partitions().get(&key).copied()?;
-        Some((durable.mark, ballot(durable.vow.unwrap_or_default().accepted)))
+        Some((durable.mark, ballot(durable.promise.unwrap_or_default().accepted)))
     }
 }

@@ -38,7 +38,7 @@ impl PersistedPromises {
         journaled: PartitionDurable,
     ) -> Checked {
         let said = self.said.entry((node, key)).or_default();
-        let promise = journaled.vow.unwrap_or_default();
+        let promise = journaled.promise.unwrap_or_default();
         let deleted_end = match message {
             Message::Promise(promise) => promise.deleted_end,
             Message::Deleted(deleted) => deleted.end,

@@ -13,13 +13,7 @@ pub(super) static SETTINGS: &[Setting] = &[
         tls.key,
         "PEM file with the private key of tls.certificate. Unset: the certificate file."
     ),
-    Setting {
-        key: "tls.ca_file",
-        ..setting!(
-            tls.authority,
-            "PEM, JKS or PKCS#12 file with the CAs that verify clients and brokers."
-        )
-    },
+    setting!(tls.ca_file, "PEM, JKS or PKCS#12 file with the CAs that verify clients and brokers."),
     setting!(tls.key_alias, "Alias of the key in a store with several. Unset: the most suitable."),
     setting!(tls.keystore_password, "Password of a store in tls.certificate, or file:PATH."),
     setting!(tls.key_password, "Password of the key in a JKS store, if it differs, or file:PATH."),
@@ -40,14 +34,11 @@ pub(super) static SETTINGS: &[Setting] = &[
         "Time after which a client must reauthenticate. 0: only when its token expires."
     ),
     setting!(oauth.jwks, "File or URL of the JSON Web Key Set (JWKS) that verifies tokens."),
-    Setting {
-        key: "oauth.ca_file",
-        ..setting!(
-            oauth.authority,
-            "PEM file with the CA certificates that verify the oauth.jwks URL. Unset: the system's \
-             CAs."
-        )
-    },
+    setting!(
+        oauth.ca_file,
+        "PEM file with the CA certificates that verify the oauth.jwks URL. Unset: the system's \
+         CAs."
+    ),
     setting!(oauth.issuer, "Required issuer (iss claim) of tokens."),
     setting!(
         oauth.audience,
@@ -76,13 +67,10 @@ pub(super) static SETTINGS: &[Setting] = &[
          it did before."
     ),
     setting!(acl.super_users, "Principals that may perform any operation, regardless of ACLs."),
-    Setting {
-        key: "acl.allow_if_no_acl_found",
-        ..setting!(
-            acl.allow_without_rules,
-            "Whether a resource without any ACL is accessible to all users."
-        )
-    },
+    setting!(
+        acl.allow_if_no_acl_found,
+        "Whether a resource without any ACL is accessible to all users."
+    ),
     setting!(
         peers.tls,
         "Mutual TLS (mTLS) between brokers. In a running cluster, roll out the values one at a \
@@ -97,13 +85,10 @@ pub(super) static SETTINGS: &[Setting] = &[
         peers.key,
         "PEM file with the private key of peers.certificate. Unset: the certificate file."
     ),
-    Setting {
-        key: "peers.ca_file",
-        ..setting!(
-            peers.authority,
-            "PEM file with the CA certificates that verify other brokers. Unset: tls.ca_file."
-        )
-    },
+    setting!(
+        peers.ca_file,
+        "PEM file with the CA certificates that verify other brokers. Unset: tls.ca_file."
+    ),
     setting!(
         peers.allow_unauthenticated_join,
         "Whether a broker that authenticates clients admits new brokers without mTLS."

@@ -98,7 +98,7 @@ impl Recovery<'_> {
                         remove_if_there(&**self.storage, &path).map_err(LogError::io(&path))?;
                     }
                 }
-                Err(LogError::Shortage { .. }) => {}
+                Err(LogError::ResourceExhausted { .. }) => {}
                 Err(error) => return Err(error),
             }
         }

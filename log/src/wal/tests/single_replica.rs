@@ -153,7 +153,7 @@ fn frame_that_lacks_two_blocks_is_torn_if_it_is_the_last_and_else_reported() {
 fn file_that_ends_inside_a_frame_behind_parity_is_rejected() {
     let bytes = frames_with_parity(&[BLOCK_SIZE, 3 * BLOCK_SIZE]).bytes;
     let result = read(&[&bytes[..bytes.len() - 2 * BLOCK_SIZE]]);
-    assert!(matches!(result, Err(WalError::Damaged { .. })), "{result:?}");
+    assert!(matches!(result, Err(WalError::Corrupt { .. })), "{result:?}");
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn frame_after_a_large_one_begins_a_block_and_is_recovered() {
         assert!(read(&[&corrupted]).expect("repaired") == expected, "block at {block}");
     }
     let truncated = read(&[&file[..last + BLOCK_SIZE]]);
-    assert!(matches!(truncated, Err(WalError::Damaged { .. })), "{truncated:?}");
+    assert!(matches!(truncated, Err(WalError::Corrupt { .. })), "{truncated:?}");
 }
 
 #[test]

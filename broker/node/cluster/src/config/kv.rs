@@ -69,7 +69,7 @@ impl Config {
     /// What `kv_listen` lacks, if anything.
     pub(super) fn check_kv(&self) -> Option<&'static str> {
         let ListenerConfig { protocol, tls, sasl, advertise, .. } = self.kv_listener()?;
-        let lacks_authority = tls.client_auth != ClientAuth::None && tls.authority.is_none();
+        let lacks_authority = tls.client_auth != ClientAuth::None && tls.ca_file.is_none();
         let needs = [
             (protocol.has_tls() && tls.certificate.is_none(), "tls.certificate to be set too"),
             (protocol.has_tls() && lacks_authority, "tls.ca_file to be set too"),

@@ -175,7 +175,7 @@ pub struct Storage {
     /// Threads that sync files.
     pub sync_threads: usize,
     /// Size of each of the two files per shard of the shared WAL; 0 turns the WAL off.
-    pub carrier_size: ByteSize,
+    pub wal_size: ByteSize,
     /// When batches bypass the WAL to save bandwidth.
     pub wal_bypass: WalBypass,
 }
@@ -246,7 +246,7 @@ impl Default for Config {
                 tls: PeerTls::Off,
                 certificate: None,
                 key: None,
-                authority: None,
+                ca_file: None,
                 allow_unauthenticated_join: false,
             },
             http: HttpConfig::default(),
@@ -283,7 +283,7 @@ impl Default for Storage {
             retention_check_interval: Duration::from_secs(5 * 60),
             sync_threads: 8,
             wal_bypass: WalBypass::Auto,
-            carrier_size: ByteSize(32 * MIB),
+            wal_size: ByteSize(32 * MIB),
         }
     }
 }
@@ -309,8 +309,8 @@ impl Config {
         if own.certificate.is_some() {
             (tls.certificate, tls.key) = (own.certificate, own.key);
         }
-        let authority = own.authority.or(tls.authority);
-        TlsConfig { authority, client_auth: ClientAuth::Required, ..tls }
+        let ca_file = own.ca_file.or(tls.ca_file);
+        TlsConfig { ca_file, client_auth: ClientAuth::Required, ..tls }
     }
 
     /// Whether a new broker has to authenticate by mTLS. A broker can read and change everything,
@@ -432,8 +432,8 @@ impl Config {
                 "a host and port that clients can connect to, not 0.0.0.0, [::] or port 0".into(),
             ));
         }
-        let TlsConfig { certificate, authority, .. } = self.peers_tls();
-        if self.peers.tls != PeerTls::Off && certificate.and(authority).is_none() {
+        let TlsConfig { certificate, ca_file, .. } = self.peers_tls();
+        if self.peers.tls != PeerTls::Off && certificate.and(ca_file).is_none() {
             problems
                 .push(("peers.tls", "off, unless tls.certificate and tls.ca_file are set".into()));
         }
@@ -442,7 +442,8 @@ impl Config {
                 problems.push((key, "false, unless tls.certificate is set".into()));
             }
         }
-        if !self.acl.enabled && (!self.acl.super_users.is_empty() || self.acl.allow_without_rules) {
+        if !self.acl.enabled && (!self.acl.super_users.is_empty() || self.acl.allow_if_no_acl_found)
+        {
             let expected = "true, unless the other acl.* settings are removed: they have no effect \
                             without enforcement";
             problems.push(("acl.enabled", expected.into()));

@@ -172,7 +172,7 @@ impl Config {
             true => ("resources without ACLs", "acl.allow_if_no_acl_found = false"),
             false => ("the cluster", "acl.enabled = true"),
         };
-        let allows_by_default = !self.acl.enabled || self.acl.allow_without_rules;
+        let allows_by_default = !self.acl.enabled || self.acl.allow_if_no_acl_found;
         let mut gaps = Vec::new();
         for ListenerConfig { name, oauth, .. } in self.listeners.iter().filter(|it| it.has_oauth())
         {

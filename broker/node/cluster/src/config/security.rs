@@ -36,7 +36,7 @@ pub struct TlsConfig {
     pub certificate: Option<PathBuf>,
     /// `None`: in the certificate's file.
     pub key: Option<PathBuf>,
-    pub authority: Option<PathBuf>,
+    pub ca_file: Option<PathBuf>,
     pub client_auth: ClientAuth,
     pub principal_rules: Box<str>,
     /// The key to use of a store with several. `None`: the most suitable one.
@@ -60,7 +60,7 @@ pub struct OAuthConfig {
     /// A file or URL with the issuer's keys.
     pub jwks: Option<Box<str>>,
     /// Who signs the certificate of that URL. `None`: one of those that the system trusts.
-    pub authority: Option<PathBuf>,
+    pub ca_file: Option<PathBuf>,
     pub issuer: Option<Box<str>>,
     /// Separated by commas; a token has to be for one of them.
     pub audience: Option<Box<str>>,
@@ -79,7 +79,7 @@ pub struct AclConfig {
     pub enabled: bool,
     /// Principals that no rule binds.
     pub super_users: Vec<String>,
-    pub allow_without_rules: bool,
+    pub allow_if_no_acl_found: bool,
 }
 
 /// Files that are not named here are those of [`TlsConfig`].
@@ -88,7 +88,7 @@ pub struct PeersConfig {
     pub tls: PeerTls,
     pub certificate: Option<PathBuf>,
     pub key: Option<PathBuf>,
-    pub authority: Option<PathBuf>,
+    pub ca_file: Option<PathBuf>,
     /// Whether a broker that authenticates clients admits new brokers without mTLS.
     pub allow_unauthenticated_join: bool,
 }
@@ -140,7 +140,7 @@ impl Default for TlsConfig {
         TlsConfig {
             certificate: None,
             key: None,
-            authority: None,
+            ca_file: None,
             client_auth,
             principal_rules,
             key_alias: None,
@@ -165,7 +165,7 @@ impl Default for OAuthConfig {
         let subject_claim = "sub".into();
         OAuthConfig {
             jwks: None,
-            authority: None,
+            ca_file: None,
             issuer: None,
             audience: None,
             allow_missing_audience: false,

@@ -317,7 +317,7 @@ fn full_disk_at_any_operation_only_postpones_compaction() {
             copy.disk.schedule(struck, Fault::DiskFull);
             match copy.compact(removed_end) {
                 Ok(()) => {}
-                Err(LogError::Shortage { .. }) => {
+                Err(LogError::ResourceExhausted { .. }) => {
                     put_off_count += 1;
                     copy.check(seed);
                 }

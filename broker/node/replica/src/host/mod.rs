@@ -190,7 +190,7 @@ impl<S: Service> Host<S> {
                     break;
                 }
                 // Nothing is wrong with the records; the next turn tries again.
-                Err(ReadError::Log(LogError::Shortage { .. })) => break,
+                Err(ReadError::Log(LogError::ResourceExhausted { .. })) => break,
                 Err(ReadError::Log(error)) => return Err(error.into()),
                 // Only what can be read is shown as decided; never spin if that fails.
                 Err(error @ ReadError::Missing(_)) => {

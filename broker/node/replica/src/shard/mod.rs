@@ -306,7 +306,7 @@ impl Shard {
                     if let Some((partition, effects)) = self.partition(key) {
                         partition.handle_journaled(record, effects)?;
                     }
-                    if let JournalRecord::Vow { .. } = record {
+                    if let JournalRecord::Promise { .. } = record {
                         self.partitions.set_aside_if_unused(key);
                     }
                 }

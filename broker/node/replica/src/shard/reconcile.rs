@@ -159,7 +159,7 @@ impl Reconciler {
     /// Whether a closed replica must be kept. A promise for a later round than the image has shows
     /// that the partition has since been reassigned to this broker, and the replica may have voted.
     fn keeps(&self, key: PartitionKey, entry: &PartitionImage, broker: BrokerId) -> bool {
-        let promise = self.pasts.get(&key).and_then(|past| past.journaled.vow);
+        let promise = self.pasts.get(&key).and_then(|past| past.journaled.promise);
         hosts(entry, broker) || promise.is_some_and(|promise| promise.promised.round > entry.round)
     }
 
@@ -522,7 +522,7 @@ impl Shard {
     fn forget_deleted(&mut self, image: &MetadataImage) {
         let place = self.place;
         for key in std::mem::take(&mut self.reconciler.missing) {
-            let promise = self.reconciler.recovered[&key].vow.unwrap_or_default();
+            let promise = self.reconciler.recovered[&key].promise.unwrap_or_default();
             // If it is being added again already, it has no vote and has promised nothing since.
             let is_new = |it: &PartitionImage| {
                 matches!(it.change.as_deref(), Some(ReplicaChange::Copying(_)))

@@ -147,9 +147,9 @@ fn new_partitions_are_opened_on_one_thread_and_existing_ones_on_all() {
 
 #[test]
 fn turn_with_more_promises_than_fit_one_journal_write_submits_all_in_order() {
-    let promise = |partition| JournalRecord::Vow {
+    let promise = |partition| JournalRecord::Promise {
         key: PartitionKey { partition, ..KEY },
-        vow: PersistedPromise::default(),
+        promise: PersistedPromise::default(),
     };
     let promises: Vec<_> = (0..100_000).map(promise).collect();
     let mut journal = JournalQueue::<()>::new(LAZY_DELAY);
@@ -195,7 +195,7 @@ fn stopped_after_a_promise() -> Shard {
     let mut shard = shard();
     let promise =
         PersistedPromise { promised: Ballot { round: 7, node: 2 }, ..PersistedPromise::default() };
-    let journaled = PartitionDurable { vow: Some(promise), ..PartitionDurable::default() };
+    let journaled = PartitionDurable { promise: Some(promise), ..PartitionDurable::default() };
     let past = Past { journaled, corrupt: Vec::new(), copies: Copies::Several };
     shard.reconciler.pasts.insert(KEY, past);
     shard.handle_image(&held_by(1, 3)).expect("image applied");
@@ -238,7 +238,8 @@ fn mark_after_restart(images: &[Arc<MetadataImage>]) -> u64 {
     let mut shard = shard();
     let promise =
         PersistedPromise { promised: Ballot { round: 2, node: 2 }, ..PersistedPromise::default() };
-    let journaled = PartitionDurable { vow: Some(promise), mark: 9, ..PartitionDurable::default() };
+    let journaled =
+        PartitionDurable { promise: Some(promise), mark: 9, ..PartitionDurable::default() };
     shard.reconciler = Reconciler::new(Arc::new([(KEY, journaled)].into()), Vec::new());
     for image in images {
         shard.handle_image(image).expect("image applied");

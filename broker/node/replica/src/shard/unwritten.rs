@@ -56,9 +56,9 @@ mod tests {
     #[test]
     fn retry_keeps_the_order_of_promises_and_writes_current_marks() {
         let key = |partition| PartitionKey { topic: *b"0123456789abcdef", partition };
-        let promise = |partition| JournalRecord::Vow {
+        let promise = |partition| JournalRecord::Promise {
             key: key(partition),
-            vow: PersistedPromise::default(),
+            promise: PersistedPromise::default(),
         };
         let mark =
             |partition, durable_end| JournalRecord::Mark { key: key(partition), durable_end };

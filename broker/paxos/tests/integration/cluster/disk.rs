@@ -63,7 +63,7 @@ pub(crate) enum Write {
 impl Write {
     pub(crate) fn from_output(output: &Output) -> Option<(WriteId, Write)> {
         Some(match output {
-            Output::Vow { write, promised, accepted_ballot } => {
+            Output::Promise { write, promised, accepted_ballot } => {
                 let (promised, accepted_ballot) = (*promised, *accepted_ballot);
                 (*write, Write::Promise { promised, accepted_ballot })
             }

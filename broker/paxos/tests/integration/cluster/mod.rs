@@ -38,7 +38,7 @@ pub(crate) fn settle(replica: &mut Replica) -> Vec<Output> {
     loop {
         let more = outputs(replica);
         let last = more.iter().rev().find_map(|output| match output {
-            Output::Vow { write, .. }
+            Output::Promise { write, .. }
             | Output::Append { write, .. }
             | Output::Truncate { write, .. }
             | Output::RestartLog { write, .. } => Some(*write),

@@ -87,7 +87,7 @@ pub(crate) fn describe_message(message: &Message) -> String {
 
 pub(crate) fn describe_output(output: &Output) -> String {
     match output {
-        Output::Vow { write, promised, accepted_ballot } => {
+        Output::Promise { write, promised, accepted_ballot } => {
             format!("persist {write}: promised {promised} accepted {accepted_ballot}")
         }
         Output::Append { write, batches: b } => format!("append {write}: {}", batches(b)),

@@ -111,7 +111,7 @@ fn oauth_listener_is_rejected_unless_claims_or_acls_restrict_it() {
         config.listeners[0].sasl.mechanisms = vec![Mechanism::OAuthBearer];
         config.listeners[0].oauth.required_claims = required.parse().ok();
         config.acl.enabled = has_acls;
-        config.acl.allow_without_rules = allows_without_acls;
+        config.acl.allow_if_no_acl_found = allows_without_acls;
         assert_eq!(rejected_alone(&config), expected);
     }
 }

@@ -170,7 +170,7 @@ fn log_repair_restores_a_topic_whose_undelete_record_may_be_lost() {
         let promise =
             PersistedPromise { promised: Ballot { round, node: 1 }, ..Default::default() };
         let found =
-            [(id.partition(0), PartitionDurable { vow: Some(promise), ..Default::default() })];
+            [(id.partition(0), PartitionDurable { promise: Some(promise), ..Default::default() })];
         let image = salvage.finish(BrokerId(1), &found.into(), |_| "lost".into()).unwrap();
         assert_eq!(image.stored_topic(id).unwrap().is_deleted(), is_deleted);
     }

@@ -110,7 +110,7 @@ impl Salvage {
         for (key, journaled) in partitions {
             let Some(topic) = image.deleted_topic(TopicId::of(*key)).cloned() else { continue };
             // A lost record began a round. It may have restored the topic, which must not expire.
-            let promised = journaled.vow.unwrap_or_default().promised.round;
+            let promised = journaled.promise.unwrap_or_default().promised.round;
             if topic.partition(key.partition).is_none_or(|it| it.round < promised) {
                 let name = image
                     .topic(&topic.name)
@@ -138,7 +138,7 @@ impl Salvage {
             let (known, index) = (&mut image.topic_mut(id)?.partitions, key.partition as usize);
             known.resize(known.len().max(index + 1), own(0)?);
             // Lost records may have assigned later rounds.
-            let promised = journaled.vow.unwrap_or_default().promised.round;
+            let promised = journaled.promise.unwrap_or_default().promised.round;
             known[index].round = known[index].round.max(promised);
         }
         let ids: Vec<TopicId> = image.topics.values().map(|it| it.id).collect();
@@ -227,7 +227,7 @@ mod tests {
             promised: Ballot { round: 2, node: 1 },
             ..PersistedPromise::default()
         };
-        let journaled = PartitionDurable { vow: Some(promise), ..PartitionDurable::default() };
+        let journaled = PartitionDurable { promise: Some(promise), ..PartitionDurable::default() };
         let keys = [id(2).partition(0), id(3).partition(0), id(3).partition(1)];
         let (partitions, records) = (keys.map(|key| (key, journaled)).into(), records());
         for from in 0..records.len() {

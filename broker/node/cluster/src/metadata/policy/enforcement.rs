@@ -29,13 +29,13 @@ const AUTHENTICATION: PolicyKey = PolicyKey { setting: "listeners.authentication
 pub(super) static OTHER_KEYS: [PolicyKey; 3] = [SUPER_USERS, TLS, AUTHENTICATION];
 
 pub(super) fn declarations(config: &Config) -> Vec<(PolicyKey, String)> {
-    let AclConfig { enabled, super_users, allow_without_rules } = &config.acl;
+    let AclConfig { enabled, super_users, allow_if_no_acl_found } = &config.acl;
     let mut declared = Vec::new();
     if *enabled || config.is_chosen(ACLS.setting) {
         declared.push((ACLS, enabled.to_string()));
     }
     if *enabled {
-        declared.push((ALLOW_WITHOUT_ACLS, allow_without_rules.to_string()));
+        declared.push((ALLOW_WITHOUT_ACLS, allow_if_no_acl_found.to_string()));
         declared.push((SUPER_USERS, super_users.join(";")));
     }
     let protection = config.protection();
@@ -84,8 +84,8 @@ impl MetadataImage {
     #[must_use]
     pub fn allows_without_acls(&self, own: &AclConfig) -> bool {
         match ALLOW_WITHOUT_ACLS.in_force(self) {
-            Some(value) => value == "true" && (own.allow_without_rules || !own.enabled),
-            None => own.allow_without_rules,
+            Some(value) => value == "true" && (own.allow_if_no_acl_found || !own.enabled),
+            None => own.allow_if_no_acl_found,
         }
     }
 
@@ -110,7 +110,7 @@ impl MetadataImage {
                 true => own.super_users.clone(),
                 false => inherited.map(Into::into).collect(),
             },
-            allow_without_rules: self.allows_without_acls(own),
+            allow_if_no_acl_found: self.allows_without_acls(own),
         }
     }
 

@@ -126,7 +126,8 @@ fn built_in_values_are_those_of_the_configuration_and_the_topic_settings() {
     let mut config = Config::of_a_cluster();
     config.derive_defaults(|_| true);
     let mut declared = declarations(&config);
-    declared.insert("acl.allow_if_no_acl_found".into(), config.acl.allow_without_rules.to_string());
+    declared
+        .insert("acl.allow_if_no_acl_found".into(), config.acl.allow_if_no_acl_found.to_string());
     for key in &POLICY_KEYS {
         let expected = match key.topic_setting() {
             Some(name) => topic_key(name).unwrap().default,
@@ -137,7 +138,7 @@ fn built_in_values_are_those_of_the_configuration_and_the_topic_settings() {
 }
 
 const NO_ACLS: AclConfig =
-    AclConfig { enabled: false, super_users: Vec::new(), allow_without_rules: false };
+    AclConfig { enabled: false, super_users: Vec::new(), allow_if_no_acl_found: false };
 
 fn enforcing<'a>(super_users: &'a str, allows: &'a str) -> [(&'a str, &'a str); 3] {
     [
@@ -158,7 +159,7 @@ fn broker_without_acl_settings_inherits_what_all_enforcing_brokers_permit() {
     cluster.start(3, &enforcing("User:CN=a,O=b", "false"));
     assert!(cluster.0.is_super_user(&NO_ACLS, "User:CN=a,O=b"));
     assert!(!cluster.0.is_super_user(&NO_ACLS, "User:ANONYMOUS"));
-    let lenient = AclConfig { enabled: true, allow_without_rules: true, ..NO_ACLS };
+    let lenient = AclConfig { enabled: true, allow_if_no_acl_found: true, ..NO_ACLS };
     assert!(!cluster.0.allows_without_acls(&lenient));
 }
 

@@ -103,7 +103,7 @@ impl Disk {
         let (mut promise, mut mark) = (PersistedPromise::default(), 0);
         for record in &self.journal {
             match record {
-                JournalRecord::Vow { vow: newer, .. } => promise = *newer,
+                JournalRecord::Promise { promise: newer, .. } => promise = *newer,
                 JournalRecord::Mark { durable_end, .. } => mark = *durable_end,
                 other => panic!("{other:?}"),
             }

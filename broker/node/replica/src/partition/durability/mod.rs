@@ -38,7 +38,7 @@ impl Durability {
     /// The journal state for the next incarnation.
     pub(super) fn journaled(&self) -> PartitionDurable {
         let (promise, mark, start) = (self.promise, self.mark.wanted(), self.journaled_start);
-        PartitionDurable { vow: promise, mark, start, decided_end: self.decided_end }
+        PartitionDurable { promise, mark, start, decided_end: self.decided_end }
     }
 
     /// Whether all journal writes that the next incarnation depends on have completed.

@@ -37,7 +37,7 @@ impl OpenError {
     /// Whether a resource such as disk space or file descriptors ran out, which is temporary.
     pub fn is_resource_exhausted(&self) -> bool {
         match self {
-            OpenError::Log(error) => matches!(error, LogError::Shortage { .. }),
+            OpenError::Log(error) => matches!(error, LogError::ResourceExhausted { .. }),
             OpenError::Io(error) => is_resource_exhausted(error),
             OpenError::Journal(error) => matches!(error, JournalError::DiskFull),
             OpenError::Lost { .. } | OpenError::JournalOutdated { .. } => false,
@@ -276,7 +276,7 @@ fn durable(
 
 /// The initial state of a replica whose log has never held a batch.
 fn without_batches(journaled: PartitionDurable) -> Durable {
-    let promise = journaled.vow.unwrap_or_default();
+    let promise = journaled.promise.unwrap_or_default();
     let ballot = |ballot: synod_log::journal::Ballot| Ballot {
         round: ballot.round,
         node: NodeId(ballot.node),

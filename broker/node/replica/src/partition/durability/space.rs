@@ -27,7 +27,7 @@ impl Partition {
             return self.log.append(batches);
         }
         let source = io::Error::new(io::ErrorKind::StorageFull, NO_SPACE);
-        Err(LogError::Shortage { path: self.log.dir().to_owned(), source })
+        Err(LogError::ResourceExhausted { path: self.log.dir().to_owned(), source })
     }
 
     pub(super) fn has_space_for(&self, batches: &[Batch]) -> bool {

@@ -37,7 +37,7 @@ impl Partition {
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
         match record {
-            JournalRecord::Vow { vow: promise, .. } => {
+            JournalRecord::Promise { promise, .. } => {
                 self.durability.promise = Some(*promise);
                 self.durability.writes.promise_durable();
             }
@@ -155,13 +155,13 @@ impl Partition {
         }
         match self.log.stage(batch, piece_size(self.replica.config().message_size)) {
             // The append will hit the same error and report it.
-            Err(LogError::Shortage { .. } | LogError::Faulty(_)) => Ok(true),
+            Err(LogError::ResourceExhausted { .. } | LogError::Faulty(_)) => Ok(true),
             staged => Ok(staged?),
         }
     }
 
     fn write_promise(&mut self, promise: PersistedPromise, effects: &mut Effects) {
-        effects.journal.push(JournalRecord::Vow { key: self.key, vow: promise });
+        effects.journal.push(JournalRecord::Promise { key: self.key, promise });
     }
 
     /// Runs a cut that no longer waits for the journal or the WAL.
@@ -178,7 +178,7 @@ impl Partition {
     /// Ends this incarnation if the error is resource exhaustion, which is temporary: the next
     /// incarnation recovers the log's end. Returns any other error.
     pub(crate) fn end_if_short(&mut self, error: LogError) -> Result<(), PartitionError> {
-        if !matches!(error, LogError::Shortage { .. }) {
+        if !matches!(error, LogError::ResourceExhausted { .. }) {
             return Err(error.into());
         }
         tracing::warn!(
@@ -317,7 +317,7 @@ impl Partition {
         self.jobs_out -= 1;
         match result {
             JobResult::Sync(done) => match self.log.handle_synced(done) {
-                Err(error @ LogError::Shortage { .. }) => tracing::warn!(
+                Err(error @ LogError::ResourceExhausted { .. }) => tracing::warn!(
                     partition = %named(self.key), %error,
                     "cannot sync the log: out of disk space or file descriptors; retrying"
                 ),
@@ -378,7 +378,7 @@ impl Partition {
             Change::DropUnreadable(_) | Change::Cut { .. } | Change::Repair { .. } => false,
         };
         match error {
-            LogError::Shortage { .. } if is_retried => {}
+            LogError::ResourceExhausted { .. } if is_retried => {}
             // The next incarnation treats these offsets as unreadable too.
             LogError::Corrupt { .. } if self.has_peers() => {
                 self.note_unreadable(error);

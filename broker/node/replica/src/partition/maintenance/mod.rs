@@ -228,7 +228,7 @@ pub fn first_batch_base(log: &Log) -> Result<u64, LogError> {
     for _ in 0..READ_TRIES {
         match log.view().read(start, 0, true, log.durable_end()) {
             Ok(slice) => return Ok(slice.first_offset),
-            Err(error @ LogError::Shortage { .. }) => return Err(error),
+            Err(error @ LogError::ResourceExhausted { .. }) => return Err(error),
             Err(_) => {}
         }
     }
@@ -252,7 +252,7 @@ pub fn log_config(topic: &TopicConfig, broker: &Config) -> LogConfig {
         retention_size: retention_size.filter(|_| topic.delete),
         index_interval_size: at_least_one(topic.index_interval_size),
         producer_expiration_ms: ms(topic.producer_expiration),
-        carry_max_size: if broker.storage.carrier_size.0 > 0 { WAL_APPEND_MAX_SIZE } else { 0 },
+        carry_max_size: if broker.storage.wal_size.0 > 0 { WAL_APPEND_MAX_SIZE } else { 0 },
         ..LogConfig::default()
     }
 }

@@ -227,7 +227,7 @@ impl Partition {
         );
         match self.append_to_log(std::slice::from_ref(&batch)) {
             Ok(()) => self.note_exhaustion(None),
-            Err(error @ LogError::Shortage { .. }) => {
+            Err(error @ LogError::ResourceExhausted { .. }) => {
                 self.note_exhaustion(Some(&error));
                 self.view.metrics().refused_appends.add(1);
                 return Ok(Err(AppendError::ResourceExhausted));

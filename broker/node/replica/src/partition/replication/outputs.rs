@@ -23,7 +23,7 @@ impl Partition {
             self.note_sent(*to, message, effects);
         }
         match output {
-            Output::Vow { write, promised, accepted_ballot } => {
+            Output::Promise { write, promised, accepted_ballot } => {
                 let promise = PersistedPromise {
                     promised: journal_ballot(promised),
                     accepted: journal_ballot(accepted_ballot),

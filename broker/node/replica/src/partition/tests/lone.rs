@@ -64,7 +64,7 @@ fn appends_are_rejected_until_the_promise_is_durable() {
     let early = harness.append(plain(&["a"]), Acks::All);
     assert_eq!(early.try_recv().expect("refused"), [Err(AppendError::NotLeader)]);
     harness.quiesce();
-    assert!(matches!(harness.journaled[0], JournalRecord::Vow { .. }));
+    assert!(matches!(harness.journaled[0], JournalRecord::Promise { .. }));
     let mut late = harness.append(plain(&["a"]), Acks::All);
     harness.quiesce();
     assert_eq!(base_of(&mut late), Some(0));

@@ -144,7 +144,7 @@ fn unused_replicas_keep_their_logs_unloaded_until_the_first_append() {
 fn restarted(before: Driven, round: u32) -> Driven {
     let promise =
         PersistedPromise { promised: Ballot { round, node: 1 }, ..PersistedPromise::default() };
-    let journaled = PartitionDurable { vow: Some(promise), ..PartitionDurable::default() };
+    let journaled = PartitionDurable { promise: Some(promise), ..PartitionDurable::default() };
     let mut shard = shard();
     shard.data_dir = before.shard.data_dir.clone();
     shard.reconciler = Reconciler::new(Arc::new([(KEY, journaled)].into()), vec![KEY]);
