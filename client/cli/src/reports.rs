@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize, Serializer};
 use synod_client_core::admin::{
-    BrokerStatus, Outlook, QuotaEntity, ReplicaCompaction, ScheduleStatus,
+    Outlook, QuotaEntity, RegisteredBroker, ReplicaCompaction, ScheduleStatus,
 };
 use synod_client_core::consumer::ConsumerRecord;
 
@@ -206,7 +206,7 @@ pub struct HangingSummary {
 #[derive(Debug, Serialize)]
 pub struct ListedBroker {
     #[serde(flatten)]
-    pub status: BrokerStatus,
+    pub status: RegisteredBroker,
     pub controller: bool,
     /// Partitions that it holds and leads, the metadata group aside.
     pub replicas: usize,

@@ -18,4 +18,4 @@ mod tests;
 
 pub use error::{Code, Error};
 pub use key_range::KeyRange;
-pub use method::{Method, Rpc};
+pub use method::Rpc;

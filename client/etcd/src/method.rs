@@ -1,30 +1,14 @@
 //! The remote procedures and their paths.
 
-/// Declares [`Method`] with the released procedures, and [`Rpc`] with those and the added ones.
 macro_rules! procedures {
-    (released { $($released:tt)+ } added { $($added:tt)+ }) => {
-        procedure_enum! {
-            /// A remote procedure of version 0.1. Programs match this enum exhaustively, so it gets
-            /// no more variants. [`Rpc`] has all procedures.
-            Method { $($released)+ }
-        }
-        procedure_enum! {
-            /// A remote procedure.
-            #[non_exhaustive]
-            Rpc { $($released)+ $($added)+ }
-        }
-    };
-}
-
-macro_rules! procedure_enum {
-    ($(#[$meta:meta])* $type:ident { $($name:ident $grpc:literal $($json:literal)|+,)+ }) => {
-        $(#[$meta])*
+    ($($name:ident $grpc:literal $($json:literal)|+,)+) => {
+        /// A remote procedure.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum $type {
+        pub enum Rpc {
             $($name,)+
         }
 
-        impl $type {
+        impl Rpc {
             /// In the order of their discriminants.
             pub const ALL: &[Self] = &[$(Self::$name,)+];
 
@@ -49,34 +33,30 @@ macro_rules! procedure_enum {
 }
 
 procedures! {
-    released {
-        Range "/etcdserverpb.KV/Range" "kv/range",
-        Put "/etcdserverpb.KV/Put" "kv/put",
-        DeleteRange "/etcdserverpb.KV/DeleteRange" "kv/deleterange",
-        Txn "/etcdserverpb.KV/Txn" "kv/txn",
-        Compact "/etcdserverpb.KV/Compact" "kv/compaction",
-        Watch "/etcdserverpb.Watch/Watch" "watch",
-        LeaseGrant "/etcdserverpb.Lease/LeaseGrant" "lease/grant",
-        LeaseRevoke "/etcdserverpb.Lease/LeaseRevoke" "lease/revoke" | "kv/lease/revoke",
-        LeaseKeepAlive "/etcdserverpb.Lease/LeaseKeepAlive" "lease/keepalive",
-        LeaseTimeToLive "/etcdserverpb.Lease/LeaseTimeToLive" "lease/timetolive" | "kv/lease/timetolive",
-        LeaseLeases "/etcdserverpb.Lease/LeaseLeases" "lease/leases" | "kv/lease/leases",
-        Lock "/v3lockpb.Lock/Lock" "lock/lock",
-        Unlock "/v3lockpb.Lock/Unlock" "lock/unlock",
-        Campaign "/v3electionpb.Election/Campaign" "election/campaign",
-        Proclaim "/v3electionpb.Election/Proclaim" "election/proclaim",
-        Leader "/v3electionpb.Election/Leader" "election/leader",
-        Observe "/v3electionpb.Election/Observe" "election/observe",
-        Resign "/v3electionpb.Election/Resign" "election/resign",
-        MemberList "/etcdserverpb.Cluster/MemberList" "cluster/member/list",
-        Status "/etcdserverpb.Maintenance/Status" "maintenance/status",
-        Alarm "/etcdserverpb.Maintenance/Alarm" "maintenance/alarm",
-        Defragment "/etcdserverpb.Maintenance/Defragment" "maintenance/defragment",
-        Authenticate "/etcdserverpb.Auth/Authenticate" "auth/authenticate",
-        Quota "/synodpb.Keys/Quota" "synod/quota",
-    }
-    added {
-        Snapshot "/synodpb.Keys/Snapshot" "synod/snapshot",
-        Restore "/synodpb.Keys/Restore" "synod/restore",
-    }
+    Range "/etcdserverpb.KV/Range" "kv/range",
+    Put "/etcdserverpb.KV/Put" "kv/put",
+    DeleteRange "/etcdserverpb.KV/DeleteRange" "kv/deleterange",
+    Txn "/etcdserverpb.KV/Txn" "kv/txn",
+    Compact "/etcdserverpb.KV/Compact" "kv/compaction",
+    Watch "/etcdserverpb.Watch/Watch" "watch",
+    LeaseGrant "/etcdserverpb.Lease/LeaseGrant" "lease/grant",
+    LeaseRevoke "/etcdserverpb.Lease/LeaseRevoke" "lease/revoke" | "kv/lease/revoke",
+    LeaseKeepAlive "/etcdserverpb.Lease/LeaseKeepAlive" "lease/keepalive",
+    LeaseTimeToLive "/etcdserverpb.Lease/LeaseTimeToLive" "lease/timetolive" | "kv/lease/timetolive",
+    LeaseLeases "/etcdserverpb.Lease/LeaseLeases" "lease/leases" | "kv/lease/leases",
+    Lock "/v3lockpb.Lock/Lock" "lock/lock",
+    Unlock "/v3lockpb.Lock/Unlock" "lock/unlock",
+    Campaign "/v3electionpb.Election/Campaign" "election/campaign",
+    Proclaim "/v3electionpb.Election/Proclaim" "election/proclaim",
+    Leader "/v3electionpb.Election/Leader" "election/leader",
+    Observe "/v3electionpb.Election/Observe" "election/observe",
+    Resign "/v3electionpb.Election/Resign" "election/resign",
+    MemberList "/etcdserverpb.Cluster/MemberList" "cluster/member/list",
+    Status "/etcdserverpb.Maintenance/Status" "maintenance/status",
+    Alarm "/etcdserverpb.Maintenance/Alarm" "maintenance/alarm",
+    Defragment "/etcdserverpb.Maintenance/Defragment" "maintenance/defragment",
+    Authenticate "/etcdserverpb.Auth/Authenticate" "auth/authenticate",
+    Quota "/synodpb.Keys/Quota" "synod/quota",
+    Snapshot "/synodpb.Keys/Snapshot" "synod/snapshot",
+    Restore "/synodpb.Keys/Restore" "synod/restore",
 }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use synod_client_core::Error;
 use synod_client_core::admin::{
-    Admin, BrokerStatus, ClusterDescription, ClusterOperation, MajorityLost, MetadataFault,
-    RegisteredBroker, ReplicaFault, ReplicaRole, ReplicaStatus,
+    Admin, ClusterDescription, ClusterOperation, MajorityLost, MetadataFault, RegisteredBroker,
+    ReplicaFault, ReplicaRole, ReplicaStatus,
 };
 use synod_client_core::cluster::{Topic, TopicPartition};
 use synod_wire::messages::api_versions::ApiVersionsRequest;
@@ -96,12 +96,12 @@ impl Survey {
     pub(crate) async fn take(admin: &Admin) -> Result<Self, Error> {
         let cluster = admin.describe_cluster().await?;
         // Only Synod's brokers tell; one of others that is down shows by what it leaves behind.
-        let registered = admin.broker_statuses().await;
+        let registered = admin.registered_brokers().await;
         let warnings = registered.iter().flatten().flat_map(warnings).collect();
         let brokers = match registered {
             Ok(registered) => {
                 let looks = registered.into_iter().map(async |status| {
-                    let RegisteredBroker { id, lost, older_copy, .. } = status.broker;
+                    let RegisteredBroker { id, lost, older_copy, .. } = status;
                     if status.serves_no_clients() && !lost {
                         let answer = Ok(None);
                         return (id, Surveyed { lost, older_copy, metadata_fault: None, answer });
@@ -338,8 +338,8 @@ impl Survey {
     }
 }
 
-fn warnings(status: &BrokerStatus) -> impl Iterator<Item = Problem> {
-    let id = status.broker.id;
+fn warnings(status: &RegisteredBroker) -> impl Iterator<Item = Problem> {
+    let id = status.id;
     let drained = (status.drained && !status.serves_no_clients()).then(|| {
         let detail = format!(
             "drained, so it gets no replicas; to undo this, run synod cluster undrain {id}"

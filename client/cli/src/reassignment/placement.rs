@@ -32,13 +32,13 @@ impl Placement {
                 (it.id, Candidate { rack: it.rack.as_deref().map(Box::from), replica_count: 0 })
             });
         let mut candidates: BTreeMap<_, _> = candidates.collect();
-        let statuses = match admin.broker_statuses().await {
+        let statuses = match admin.registered_brokers().await {
             // Apache Kafka has no drained brokers.
             Err(error) if error.code() == Some(ErrorCode::UNSUPPORTED_VERSION) => Vec::new(),
             statuses => statuses?,
         };
-        for status in statuses.iter().filter(|it| it.drained || it.maintenance || it.broker.lost) {
-            candidates.remove(&status.broker.id);
+        for status in statuses.iter().filter(|it| it.drained || it.maintenance || it.lost) {
+            candidates.remove(&status.id);
         }
         for id in topics.iter().flat_map(|it| &it.partitions).flat_map(|it| &it.replicas) {
             candidates.entry(*id).and_modify(|it| it.replica_count += 1);

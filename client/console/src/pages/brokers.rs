@@ -18,7 +18,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let view =
         View::<Vec<ListedBroker>>::load(&request, CommandLine::new("cluster brokers")).await?;
     let rows = view.report.iter().map(|broker| {
-        let RegisteredBroker { id, kafka, rack, .. } = &broker.status.broker;
+        let RegisteredBroker { id, kafka, rack, .. } = &broker.status;
         vec![
             Cell::link(format!("Broker {id}"), format!("broker?id={id}")).sorted_by(i64::from(*id)),
             Cell::markup(state(broker)),
@@ -47,7 +47,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
 pub(super) fn state(broker: &ListedBroker) -> Markup {
     html! {
         span .row title=[broker.error.as_deref()] {
-            @if broker.status.broker.lost { (ui::badge(Tone::Bad, "Offline")) }
+            @if broker.status.lost { (ui::badge(Tone::Bad, "Offline")) }
             @else if broker.error.is_some() { (ui::badge(Tone::Bad, "Not responding")) }
             @else { (ui::badge(Tone::Good, "Up")) }
             @if broker.controller { (ui::badge(Tone::Neutral, "Controller")) }
@@ -60,7 +60,7 @@ pub(super) fn state(broker: &ListedBroker) -> Markup {
 }
 
 pub(super) fn buttons(request: &Request, broker: &ListedBroker) -> Markup {
-    let id = broker.status.broker.id.to_string();
+    let id = broker.status.id.to_string();
     let button = |operation, label, tone| {
         let action = link("broker-operate", &[("operation", operation), ("broker", &id)]);
         ui::button(request, action, label, tone)

@@ -48,8 +48,6 @@ pub use group_configs::GroupConfigEntry;
 pub use groups::{GroupDescription, GroupMember, ListedGroup, ReachableGroups};
 pub use hanging::HangingTransaction;
 pub use lag::PartitionLag;
-#[doc(hidden)]
-pub use quorum::BrokerStatus;
 pub use quorum::{Ballot, RegisteredBroker, ReplicaFault, ReplicaRole, ReplicaStatus};
 pub use quotas::QuotaEntity;
 pub use reassignments::Reassignment;

@@ -44,15 +44,6 @@ pub struct RegisteredBroker {
     /// Whether it is lost because its data directory is an older copy, which other brokers reject.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub older_copy: bool,
-}
-
-/// A registered broker with its operator-set state. This is a separate type because applications
-/// construct and match [`RegisteredBroker`], so adding fields there would break them.
-#[doc(hidden)]
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct BrokerStatus {
-    #[serde(flatten)]
-    pub broker: RegisteredBroker,
     /// Its replicas are reassigned to other brokers, and it gets no new ones.
     #[serde(default)]
     pub drained: bool,
@@ -61,12 +52,11 @@ pub struct BrokerStatus {
     pub maintenance: bool,
 }
 
-impl BrokerStatus {
+impl RegisteredBroker {
     /// Whether it stands in for a dedicated controller: drained, and without a listener for
     /// clients.
-    #[doc(hidden)]
     pub fn serves_no_clients(&self) -> bool {
-        self.drained && self.broker.kafka.is_empty()
+        self.drained && self.kafka.is_empty()
     }
 }
 
@@ -208,11 +198,6 @@ impl Admin {
     /// # Errors
     /// The request failed, or this is not a Synod cluster.
     pub async fn registered_brokers(&self) -> Result<Vec<RegisteredBroker>, Error> {
-        Ok(self.broker_statuses().await?.into_iter().map(|status| status.broker).collect())
-    }
-
-    #[doc(hidden)]
-    pub async fn broker_statuses(&self) -> Result<Vec<BrokerStatus>, Error> {
         let response = self
             .ask(&statuses_request(), |response| {
                 let message = response.error_message.as_deref();

@@ -147,8 +147,7 @@ async fn drain(
             _ => Err(Failure::failed(format!("{}; nothing was changed", no_capacity(stuck)))),
         });
     }
-    let was_drained =
-        admin.broker_statuses().await?.iter().any(|it| it.broker.id == id && it.drained);
+    let was_drained = admin.registered_brokers().await?.iter().any(|it| it.id == id && it.drained);
     let mut outlook = admin.operate(&Operation::Drain(id), false).await?;
     let removes = matches!(operation, Operation::Remove(_));
     if let Some(limit) = args.wait.or(removes.then_some(DAY)) {

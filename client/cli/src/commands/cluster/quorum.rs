@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use serde::Serialize;
-use synod_client_core::admin::{Admin, BrokerStatus, ReplicaRole, ReplicaStatus};
+use synod_client_core::admin::{Admin, RegisteredBroker, ReplicaRole, ReplicaStatus};
 use synod_client_core::cluster::TopicPartition;
 
 use crate::access::admin_args::AdminArgs;
@@ -33,18 +33,18 @@ type Statuses = BTreeMap<TopicPartition, ReplicaStatus>;
 
 /// A registered broker, and what it answers.
 struct Asked {
-    status: BrokerStatus,
+    status: RegisteredBroker,
     answer: Result<Statuses, String>,
 }
 
 /// Asks every registered broker where its replicas stand. One that is down is part of the picture.
 async fn ask(admin: &Admin) -> Result<Vec<Asked>, Failure> {
-    let brokers = admin.broker_statuses().await?;
-    let answers = brokers.iter().map(|status| admin.replicas(status.broker.id));
+    let brokers = admin.registered_brokers().await?;
+    let answers = brokers.iter().map(|status| admin.replicas(status.id));
     let answers = futures_util::future::join_all(answers).await;
     let asked = brokers.into_iter().zip(answers).map(|(status, answer)| {
         let answer = answer.map(|replicas| replicas.into_iter().collect());
-        let answer = answer.map_err(|error| match status.broker.lost {
+        let answer = answer.map_err(|error| match status.lost {
             true => format!("unreachable from the other brokers: {error}"),
             false => error.to_string(),
         });
@@ -55,7 +55,7 @@ async fn ask(admin: &Admin) -> Result<Vec<Asked>, Failure> {
 
 /// Names those that did not answer, with their addresses, beside the tables.
 fn name_silent(asked: &[Asked]) {
-    for Asked { status: BrokerStatus { broker, .. }, answer } in asked {
+    for Asked { status: broker, answer } in asked {
         if let Err(error) = answer {
             complain(&format!("broker {} at {}: {error}", broker.id, broker.kafka));
         }
@@ -84,7 +84,7 @@ pub(crate) async fn brokers(args: BrokersArgs) -> Result<(), Failure> {
 
 fn print_brokers(lines: &[ListedBroker], asked: &[Asked]) -> Result<(), Failure> {
     let rows = lines.iter().map(|line| {
-        let broker = &line.status.broker;
+        let broker = &line.status;
         let state = match line.error {
             _ if broker.lost => "lost",
             Some(_) => "silent",
@@ -132,7 +132,7 @@ pub(crate) async fn paxos(args: PaxosArgs) -> Result<(), Failure> {
     let asked = ask(&admin).await?;
     let topics = admin.topics().await?;
     let mut sets: BTreeMap<TopicPartition, Vec<i32>> = BTreeMap::new();
-    let everybody = asked.iter().map(|it| it.status.broker.id).collect();
+    let everybody = asked.iter().map(|it| it.status.id).collect();
     sets.insert(TopicPartition::new(METADATA_TOPIC, 0), everybody);
     for topic in &topics {
         for partition in &topic.partitions {
@@ -178,7 +178,7 @@ fn partition_lines<'a>(
     set: &'a [i32],
     asked: &'a [Asked],
 ) -> Vec<PaxosLine<'a>> {
-    let of = |broker: i32| asked.iter().find(|it| it.status.broker.id == broker);
+    let of = |broker: i32| asked.iter().find(|it| it.status.id == broker);
     let replica_status = |broker| of(broker)?.answer.as_ref().ok()?.get(at);
     let end = set.iter().filter_map(|broker| Some(replica_status(*broker)?.log_end)).max();
     let line = |broker: &i32| {
