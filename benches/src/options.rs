@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use synod_client::cli::{Access, Connect, plain_setting_value};
+use synod_cli::{Access, Connect, plain_setting_value};
 use synod_client::producer::{Acks, ProducerConfig};
 use synod_client::wire::duration::{SECOND, parse_duration};
 use synod_client::{ClientConfig, Compression};

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use synod_client::cli::progress::{self, bar};
+use synod_cli::progress::{self, bar};
 
 /// Cells of the bar.
 const BAR_WIDTH: u64 = 18;

@@ -1,4 +1,4 @@
-//! Async client for Kafka-compatible brokers, and Synod's command line.
+//! Async client for Kafka-compatible brokers.
 //!
 //! * [`Cluster`] finds the brokers and keeps connections to them; everything else is built on it.
 //! * [`producer::Producer`] writes records: idempotent, batched, with back-pressure.
@@ -8,7 +8,6 @@
 //! * [`security`] has TLS and SASL.
 //! * [`history::History`] checks the operations that clients observed for violated guarantees.
 //! * [`Connection`] sends any single request to any broker.
-//! * `cli` is the command line. Disable the default feature `cli` to omit it and its dependencies.
 //!
 //! ```no_run
 //! use synod_client::producer::{Producer, ProducerConfig, ProducerRecord};
@@ -24,12 +23,38 @@
 //!
 //! The whole API is cancellation-safe: dropping a future leaves the client in a consistent state.
 //! Broker responses are untrusted, and their sizes are checked before memory is allocated.
+//!
+//! Items marked `#[doc(hidden)]` exist for Synod's other packages, and are not a stable API.
 
-#[cfg(feature = "cli")]
-#[doc(inline)]
-pub use synod_cli as cli;
-#[doc(inline)]
-pub use synod_client_core::*;
+#![deny(missing_docs)]
+// Requests are built so that they stay valid when the codec's messages gain fields.
+#![allow(clippy::needless_update)]
+
+mod backoff;
+mod config;
+mod connection;
+mod coordinator;
+mod error;
+
+pub mod admin;
+pub mod cluster;
+pub mod consumer;
+#[cfg(unix)]
+#[doc(hidden)]
+pub mod hangup;
+pub mod history;
+pub mod producer;
+pub mod security;
+
+pub use cluster::Cluster;
+pub use config::ClientConfig;
+#[doc(hidden)]
+pub use connection::Versions;
+pub use connection::{Connection, Pending};
+pub use error::{Error, Remedy};
+pub use synod_security::encoding::text_of_file;
+pub use synod_wire as wire;
+pub use synod_wire::batch::Compression;
 
 /// The README's examples compile.
 #[cfg(doctest)]

@@ -4,8 +4,8 @@ use std::time::Instant;
 
 use clap::Args;
 use serde::Serialize;
+use synod_cli::Isolation;
 use synod_client::Cluster;
-use synod_client::cli::Isolation;
 use synod_client::consumer::{Consumer, ConsumerConfig, Start};
 
 use super::produce::Run;
@@ -101,7 +101,7 @@ async fn read(
     name: &str,
     args: &ConsumeArgs,
 ) -> Result<ConsumeReport, BenchError> {
-    let topic = synod_client::cli::suggesting(cluster, name, cluster.topic(name, false).await);
+    let topic = synod_cli::suggesting(cluster, name, cluster.topic(name, false).await);
     let partitions = topic.await?.partitions.len();
     let ends = ends(cluster, name, partitions as u32).await?;
     let all = ends.keys().cloned().map(|partition| (partition, Start::Beginning));

@@ -7,7 +7,7 @@
 use std::ffi::OsString;
 
 use clap::{Arg, Args, Command};
-use synod_client::cli::StoreArgs;
+use synod_cli::StoreArgs;
 
 /// The readings of an invalid command line to try, in order.
 pub(super) fn alternatives(program: &Command, args: &[OsString]) -> [Vec<OsString>; 2] {

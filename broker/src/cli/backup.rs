@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use serde_json::Value;
-use synod_client::cli::BackupCommand;
+use synod_cli::BackupCommand;
 use synod_wire::backup;
 
 use super::serve::ConfigArgs;

@@ -16,7 +16,7 @@ use rcgen::{
 use rustls::pki_types::{ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use serde_json::json;
-use synod_client::cli::replace_file;
+use synod_cli::replace_file;
 use synod_client::security::{pem, provider};
 
 use super::output;

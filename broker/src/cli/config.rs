@@ -6,7 +6,7 @@ use super::serve::ConfigArgs;
 use crate::config::{show_default, show_effective, show_json};
 use clap::Subcommand;
 use std::process::ExitCode;
-use synod_client::cli::OtherSettings;
+use synod_cli::OtherSettings;
 use synod_node::kafka_config::topic_config_table::TOPIC_KEYS;
 
 /// What to do with configurations.

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde_json::json;
-use synod_client::cli::replace_file;
+use synod_cli::replace_file;
 
 use super::output;
 use crate::config::{Import, Outcome, Source, Status};

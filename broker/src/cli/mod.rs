@@ -29,7 +29,7 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
 use synod_benches::cli::BenchCommand;
-use synod_client::cli::{
+use synod_cli::{
     AccessKeyCommand, ApplyCommand, BackupCommand, ClientCommand, ClusterCommand, MirrorCommand,
     QueueCommand, SchemaCommand, SecurityCommand, StoreCommand,
 };
@@ -189,7 +189,7 @@ impl Command {
 fn recover_directory(command: &ClientCommand) -> Option<ExitCode> {
     let ClientCommand::Cluster(ClusterCommand::UnsafeRecover(args)) = command else { return None };
     let data_dir = args.data_dir.as_ref()?;
-    synod_client::cli::create_files_as_broker(data_dir);
+    synod_cli::create_files_as_broker(data_dir);
     Some(match synod_server::Recovery::open(data_dir, &args.lost) {
         Ok((recovery, remains)) => args.run_on(&remains, || recovery.carry_out()),
         Err(error) => output::fail(format_args!("{error}")),

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Args;
-use synod_client::cli::text_of_file;
+use synod_cli::text_of_file;
 use synod_server::{Program, ServeError};
 
 use super::output;
@@ -125,7 +125,7 @@ impl ServeArgs {
             return output::refuse_all(&[reason]);
         }
         // This must precede the first thread.
-        synod_client::cli::create_files_as_broker(&loaded.config.data_dir);
+        synod_cli::create_files_as_broker(&loaded.config.data_dir);
         if let Err(error) = logging::start_threads() {
             return output::fail(format_args!("{}", ServeError::Thread(error)));
         }

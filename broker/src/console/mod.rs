@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http_body_util::BodyExt;
+use synod_cli::records::Registry;
 use synod_client::ClientConfig;
-use synod_client::cli::records::Registry;
 use synod_client::security::Mechanism;
 use synod_console::{Console, PasswordVersions, Settings};
 use synod_node::config::{ClientAuth, Config, ListenerConfig};

@@ -39,7 +39,6 @@ fn packages_depend_downwards_only() {
         ("client/schemas", &["synod-*", "tokio*", "hyper*"]),
         ("client/etcd", &["synod-*", "tokio*", "hyper*"]),
         ("client", brokers),
-        ("client/core", brokers),
         ("client/cli", brokers),
         ("client/console", &["synod-broker", "synod-log", "synod-node", "synod-server"]),
         ("benches", &["synod-paxos"]),

@@ -292,7 +292,7 @@ fn every_public_type_of_the_client_has_an_example() {
     let mut violations = Vec::new();
     let mut count = 0;
     for File { path, text } in rust_files() {
-        if !path.starts_with("client/core/src/") {
+        if !path.starts_with("client/src/") {
             continue;
         }
         let mut has_example = false;

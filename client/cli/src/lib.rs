@@ -69,7 +69,7 @@ use futures_util::future::{BoxFuture, LocalBoxFuture};
 #[doc(hidden)]
 pub use inspection::features::TopicFeatures;
 pub use registry::EncodeOptions;
-pub use synod_client_core::text_of_file;
+pub use synod_client::text_of_file;
 
 use terminal::output;
 pub use terminal::output::escaped_json;

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize, Serializer};
-use synod_client_core::admin::{
+use synod_client::admin::{
     Outlook, QuotaEntity, RegisteredBroker, ReplicaCompaction, ScheduleStatus,
 };
-use synod_client_core::consumer::ConsumerRecord;
+use synod_client::consumer::ConsumerRecord;
 
 /// A topic in `topic list`.
 #[derive(Debug, Serialize)]

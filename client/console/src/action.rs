@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use futures_util::future::LocalBoxFuture;
 use maud::{Markup, html};
-use synod_client::cli::{CommandLine, CommandOutput, Effect};
+use synod_cli::{CommandLine, CommandOutput, Effect};
 
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};

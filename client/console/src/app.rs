@@ -13,7 +13,7 @@ use hyper::StatusCode;
 use hyper::body::{Body, Incoming};
 use hyper::header::HeaderValue;
 use hyper::http::request::Parts;
-use synod_client::cli::records::Registry;
+use synod_cli::records::Registry;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, utf8_percent_encode};
+use synod_cli::{CommandError, CommandLine, CommandOutput, Effect};
 use synod_client::admin::Admin;
-use synod_client::cli::{CommandError, CommandLine, CommandOutput, Effect};
 use synod_client::{ClientConfig, Cluster};
 
 use crate::app::App;

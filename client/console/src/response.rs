@@ -5,8 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::stream::{self, LocalBoxStream, StreamExt};
 use serde_json::{Value, json};
+use synod_cli::{CommandError, ErrorKind};
 use synod_client::Error;
-use synod_client::cli::{CommandError, ErrorKind};
 use synod_client::wire::ErrorCode;
 use tokio::time::timeout;
 

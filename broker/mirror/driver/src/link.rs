@@ -152,10 +152,8 @@ impl Link {
                     self.credentials_dir.display()
                 )));
             }
-            Some(name) => {
-                synod_client::cli::config_from_file(&self.credentials_dir.join(name), source)
-                    .map_err(|reason| Fault::lasting(format!("unusable credentials: {reason}")))?
-            }
+            Some(name) => synod_cli::config_from_file(&self.credentials_dir.join(name), source)
+                .map_err(|reason| Fault::lasting(format!("unusable credentials: {reason}")))?,
         };
         Ok(config
             .client_id("synod-mirror")

@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde_json::{Value, json};
-use synod_client::cli::{Diagnostic, escaped_json};
+use synod_cli::{Diagnostic, escaped_json};
 
 use super::redact;
 

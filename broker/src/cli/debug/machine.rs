@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 
 use clap::Args;
 use serde_json::Value;
-use synod_client::cli::Diagnostic;
+use synod_cli::Diagnostic;
 use synod_wire::security::Escaped;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};

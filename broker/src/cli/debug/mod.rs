@@ -17,7 +17,7 @@ use clap::{Args, Subcommand};
 use machine::MachineArgs;
 use rustix::fs::{Access, access};
 use serde_json::json;
-use synod_client::cli::{Diagnostic, DiagnosticsArgs, escaped_json, replace_file};
+use synod_cli::{Diagnostic, DiagnosticsArgs, escaped_json, replace_file};
 use synod_wire::duration::{SECOND, parse_whole};
 use synod_wire::security::Escaped;
 use tokio::time::Instant;

@@ -54,7 +54,7 @@ fn parse_rename(text: &str) -> Result<(String, String), &'static str> {
 
 impl RepairArgs {
     pub(super) fn run(self) -> ExitCode {
-        synod_client::cli::create_files_as_broker(&self.directory);
+        synod_cli::create_files_as_broker(&self.directory);
         let (repair, plan) = match Repair::open(&self.directory, &self.rename) {
             Ok(opened) => opened,
             Err(error) => return output::fail(format_args!("{error}")),

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::io::{self, Write};
-use synod_client::cli::escaped_json;
+use synod_cli::escaped_json;
 use synod_wire::Str;
 use synod_wire::batch::{Batch, BatchHeader, Record};
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use synod_client::cli::read_properties;
+use synod_cli::read_properties;
 
 use super::{Entry, Outcome, Status, is_key};
 use crate::config::{Problem, Source, layers};

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use serde::Serialize;
-use synod_client_core::admin::Admin;
+use synod_client::admin::Admin;
 
 use super::Access;
 use super::connect::Connect;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use synod_client_core::ClientConfig;
+use synod_client::ClientConfig;
 use synod_wire::duration::{SECOND, parse_duration};
 
 /// Who is asked first if nobody is named.

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use hyper::header;
-use synod_client_core::security::{Tls, tls_errors};
+use synod_client::security::{Tls, tls_errors};
 use synod_http::{Client, HandshakeError};
 use tokio::time::timeout;
 

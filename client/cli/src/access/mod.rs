@@ -17,7 +17,7 @@ use clap::{ArgMatches, Args, Command, FromArgMatches};
 use connect::{BROKERS, Connect, with_port};
 use profiles::Profiles;
 use settings::{Settings, Source, variable};
-use synod_client_core::{ClientConfig, Cluster, Error};
+use synod_client::{ClientConfig, Cluster, Error};
 
 use crate::terminal::output::{Failure, LAST_DENIAL, complain};
 

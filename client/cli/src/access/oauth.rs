@@ -7,7 +7,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use hyper::Uri;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
-use synod_client_core::security::Sasl;
+use synod_client::security::Sasl;
 use synod_http::{Client, Error};
 use tokio::sync::Mutex;
 

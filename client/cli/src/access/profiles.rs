@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use synod_client_core::text_of_file;
+use synod_client::text_of_file;
 
 use super::settings::{Settings, Source, variable};
 use crate::files::atomic_file::replace_file;

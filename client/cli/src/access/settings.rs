@@ -9,7 +9,7 @@ use std::str::FromStr;
 
 use clap::Args;
 use serde::{Deserialize, Serialize, Serializer};
-use synod_client_core::security::{Mechanism, Sasl, ScramMechanism, Tls, pem};
+use synod_client::security::{Mechanism, Sasl, ScramMechanism, Tls, pem};
 pub(crate) use synod_security::encoding::secret;
 use synod_security::keystore;
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::{Args, Command, FromArgMatches};
 use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
-use synod_client_core::Error;
-use synod_client_core::admin::Admin;
+use synod_client::Error;
+use synod_client::admin::Admin;
 use synod_wire::security::Escaped;
 
 use crate::access::admin_args::AdminArgs;

@@ -1,6 +1,6 @@
 //! Parsing of offset and timestamp arguments.
 
-use synod_client_core::consumer::Start;
+use synod_client::consumer::Start;
 
 use super::time;
 

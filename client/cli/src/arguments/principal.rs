@@ -1,6 +1,6 @@
 //! User name arguments, which may be certificate subjects in a non-canonical spelling.
 
-use synod_client_core::security::subject;
+use synod_client::security::subject;
 
 use crate::terminal::output::complain;
 

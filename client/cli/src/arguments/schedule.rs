@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use clap::Args;
 use jiff::Timestamp;
-use synod_client_core::Cluster;
-use synod_client_core::admin::{Admin, ConfigEntry, ConfigResource, ScheduleStatus};
-use synod_client_core::cluster::Topic;
+use synod_client::Cluster;
+use synod_client::admin::{Admin, ConfigEntry, ConfigResource, ScheduleStatus};
+use synod_client::cluster::Topic;
 use synod_wire::ErrorCode;
 use synod_wire::jobs::{Command, delay_topic};
 use synod_wire::schedule::{

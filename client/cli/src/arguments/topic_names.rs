@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use regex_lite::Regex;
-use synod_client_core::admin::Admin;
-use synod_client_core::cluster::Topic;
-use synod_client_core::consumer::pattern::topic_regex;
-use synod_client_core::{Cluster, Error};
+use synod_client::admin::Admin;
+use synod_client::cluster::Topic;
+use synod_client::consumer::pattern::topic_regex;
+use synod_client::{Cluster, Error};
 use synod_wire::ErrorCode;
 use tokio::time::timeout;
 

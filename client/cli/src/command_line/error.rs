@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use synod_client_core::Error;
+use synod_client::Error;
 
 use super::output::CommandOutput;
 use crate::terminal::output::Failure;

@@ -7,7 +7,7 @@ mod output;
 use std::fmt::{self, Display};
 use std::time::Duration;
 
-use synod_client_core::admin::Admin;
+use synod_client::admin::Admin;
 use synod_wire::security::Escaped;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
@@ -32,7 +32,7 @@ static THREADS: Semaphore = Semaphore::const_new(64);
 /// rejects commands and flags that would use a file, a profile, another address or a terminal.
 ///
 /// ```
-/// use synod_client::cli::CommandLine;
+/// use synod_cli::CommandLine;
 ///
 /// let command = CommandLine::new("topic create").arg("orders").option("partitions", 3);
 /// assert_eq!(command.to_string(), "synod topic create orders --partitions 3");

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use clap::{Args, Subcommand};
-use synod_client_core::admin::Admin;
+use synod_client::admin::Admin;
 use synod_wire::security::{Acl, CLUSTER_NAME, Operation, PatternType, Permission, ResourceType};
 
 use crate::access::admin_args::AdminArgs;

@@ -6,12 +6,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use synod_client_core::admin::Admin;
-use synod_client_core::cluster::{self, TopicPartition};
-use synod_client_core::consumer::{
+use synod_client::admin::Admin;
+use synod_client::cluster::{self, TopicPartition};
+use synod_client::consumer::{
     self, Consumer, ConsumerConfig, ConsumerRecord, GroupConfig, OffsetReset, Start,
 };
-use synod_client_core::{Cluster, Error};
+use synod_client::{Cluster, Error};
 use synod_wire::ErrorCode;
 
 use crate::access::Access;

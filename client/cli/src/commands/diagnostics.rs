@@ -4,8 +4,8 @@ use clap::{Args, FromArgMatches};
 use futures_util::future::{FutureExt, LocalBoxFuture, join_all};
 use futures_util::stream::{self, StreamExt};
 use serde_json::Value;
-use synod_client_core::Error;
-use synod_client_core::admin::Admin;
+use synod_client::Error;
+use synod_client::admin::Admin;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::cluster::{self, ClusterCommand, config, connections};

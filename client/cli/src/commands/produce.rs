@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use clap::Args;
 use futures_util::FutureExt;
-use synod_client_core::admin::Admin;
-use synod_client_core::producer::{Acks, Delivery, Producer, ProducerConfig, Receipt};
+use synod_client::admin::Admin;
+use synod_client::producer::{Acks, Delivery, Producer, ProducerConfig, Receipt};
 use synod_wire::schedule::SCHEDULE_ID;
 use tokio::sync::mpsc;
 

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use clap::{Args, Subcommand};
-use synod_client_core::admin::{Admin, QuotaEntity};
+use synod_client::admin::{Admin, QuotaEntity};
 use synod_wire::size::split_unit;
 
 use crate::access::admin_args::AdminArgs;

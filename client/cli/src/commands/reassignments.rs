@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
-use synod_client_core::admin::{Admin, ClusterOperation, Outlook, PlannedMove, Reassignment};
-use synod_client_core::cluster::TopicPartition;
+use synod_client::admin::{Admin, ClusterOperation, Outlook, PlannedMove, Reassignment};
+use synod_client::cluster::TopicPartition;
 
 use crate::access::admin_args::AdminArgs;
 use crate::access::connect::parse_timeout;
@@ -120,7 +120,7 @@ pub(crate) async fn list(args: MovesArgs) -> Result<(), Failure> {
     let wait = args.wait.filter(|_| !args.dry_run);
     let mut moves: Vec<ReassignmentProgress> =
         match (admin.operate(&ClusterOperation::Look, true).await, wait) {
-            (Err(synod_client_core::Error::Unsupported { .. }), None) => {
+            (Err(synod_client::Error::Unsupported { .. }), None) => {
                 admin.reassignments().await?.into_iter().map(ReassignmentProgress::from).collect()
             }
             (outlook, Some(limit)) => {

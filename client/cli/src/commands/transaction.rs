@@ -4,8 +4,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use synod_client_core::admin::{Admin, HangingTransaction, TransactionDescription};
-use synod_client_core::cluster::TopicPartition;
+use synod_client::admin::{Admin, HangingTransaction, TransactionDescription};
+use synod_client::cluster::TopicPartition;
 use synod_wire::security::Escaped;
 
 use crate::access::admin_args::AdminArgs;

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use serde_json::json;
-use synod_client_core::admin::{Admin, ConfigResource, User};
-use synod_client_core::security::{random, scram};
+use synod_client::admin::{Admin, ConfigResource, User};
+use synod_client::security::{random, scram};
 use synod_wire::ErrorCode;
 use synod_wire::security::{Escaped, ScramCredential, ScramMechanism};
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
-use synod_client_core::Error;
-use synod_client_core::admin::Admin;
+use synod_client::Error;
+use synod_client::admin::Admin;
 use synod_wire::ErrorCode;
 
 use crate::reports::Skipped;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use synod_client_core::admin::{Admin, ConfigEntry};
+use synod_client::admin::{Admin, ConfigEntry};
 use synod_wire::mirror::MirrorState;
 use tokio::time::timeout;
 

@@ -1,7 +1,7 @@
 //! Asks before a setting deletes records whose number cannot be estimated: by compaction, or with
 //! the end of tiered storage or of scheduled delivery.
 
-use synod_client_core::admin::{Admin, ConfigChange};
+use synod_client::admin::{Admin, ConfigChange};
 use synod_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult as Described,
 };

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use synod_client_core::admin::Admin;
-use synod_client_core::cluster::Topic;
+use synod_client::admin::Admin;
+use synod_client::cluster::Topic;
 use synod_wire::messages::describe_configs::DescribeConfigsResult;
 
 use super::survey::MOST_NAMED;

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use synod_client_core::Error;
-use synod_client_core::admin::Admin;
-use synod_client_core::cluster::{Partition, Topic, TopicPartition};
+use synod_client::Error;
+use synod_client::admin::Admin;
+use synod_client::cluster::{Partition, Topic, TopicPartition};
 use synod_wire::messages::operate_cluster::OperateClusterRequest;
 use tokio::time::timeout;
 

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use synod_client_core::Error;
-use synod_client_core::admin::{
+use synod_client::Error;
+use synod_client::admin::{
     Admin, ClusterDescription, ClusterOperation, MajorityLost, MetadataFault, RegisteredBroker,
     ReplicaFault, ReplicaRole, ReplicaStatus,
 };
-use synod_client_core::cluster::{Topic, TopicPartition};
+use synod_client::cluster::{Topic, TopicPartition};
 use synod_wire::messages::api_versions::ApiVersionsRequest;
 use synod_wire::messages::operate_cluster::OperateClusterRequest;
 
@@ -330,7 +330,7 @@ impl Survey {
 
     fn partitions(
         &self,
-    ) -> impl Iterator<Item = (TopicPartition, &synod_client_core::cluster::Partition)> {
+    ) -> impl Iterator<Item = (TopicPartition, &synod_client::cluster::Partition)> {
         self.topics.iter().flat_map(|topic| {
             let at = |index| TopicPartition::new(topic.name.clone(), index);
             topic.partitions.iter().map(move |partition| (at(partition.index), partition))
@@ -436,7 +436,7 @@ mod tests {
                 let answer = if lost { Err("refused".into()) } else { Ok(None) };
                 (id, Surveyed { lost, older_copy: false, metadata_fault: None, answer })
             };
-            let partition = synod_client_core::cluster::Partition {
+            let partition = synod_client::cluster::Partition {
                 index: 0,
                 leader: Some(2),
                 leader_epoch: 1,

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use synod_client_core::Error;
-use synod_client_core::admin::Admin;
+use synod_client::Error;
+use synod_client::admin::Admin;
 use synod_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
     DescribeConfigsResult,

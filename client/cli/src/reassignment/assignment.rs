@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use synod_client_core::Error;
-use synod_client_core::admin::{Admin, Reassignment};
-use synod_client_core::cluster::{Partition, Topic};
+use synod_client::Error;
+use synod_client::admin::{Admin, Reassignment};
+use synod_client::cluster::{Partition, Topic};
 use synod_wire::ErrorCode;
 
 use crate::inspection::deadline::Deadline;

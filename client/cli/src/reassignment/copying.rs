@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use synod_client_core::admin::{Admin, ClusterOperation, Outlook, PlannedMove};
+use synod_client::admin::{Admin, ClusterOperation, Outlook, PlannedMove};
 use tokio::time::Instant;
 
 use super::stuck::explain;

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use synod_client_core::Error;
-use synod_client_core::admin::Admin;
-use synod_client_core::cluster::Partition;
+use synod_client::Error;
+use synod_client::admin::Admin;
+use synod_client::cluster::Partition;
 use synod_wire::ErrorCode;
 
 use super::assignment::Assignment;

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use synod_client_core::Error;
-use synod_client_core::admin::{Admin, ClusterOperation};
-use synod_client_core::cluster::TopicPartition;
+use synod_client::Error;
+use synod_client::admin::{Admin, ClusterOperation};
+use synod_client::cluster::TopicPartition;
 use synod_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use synod_wire::{ErrorCode, Str};
 use tokio::time::timeout;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use synod_client_core::admin::{Admin, Outlook, PlannedMove, ReplicaFault, ReplicaStatus};
-use synod_client_core::cluster::TopicPartition;
+use synod_client::admin::{Admin, Outlook, PlannedMove, ReplicaFault, ReplicaStatus};
+use synod_client::cluster::TopicPartition;
 use tokio::time::timeout;
 
 /// A broker that takes longer to respond counts as healthy.

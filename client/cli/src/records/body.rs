@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::de::IgnoredAny;
-use synod_client_core::producer::ProducerRecord;
+use synod_client::producer::ProducerRecord;
 use synod_security::encoding::text_of_file;
 
 use super::shape::{Form, Shape};

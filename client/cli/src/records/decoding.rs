@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clap::ValueEnum;
-use synod_client_core::consumer::ConsumerRecord;
+use synod_client::consumer::ConsumerRecord;
 use synod_schemas::{KEY_HEADER, VALUE_HEADER, split_with_header};
 
 use super::{DecodeError, Decoded, Registry};

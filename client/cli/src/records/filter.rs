@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use memchr::memmem::Finder;
 use regex_lite::{Regex, RegexBuilder};
-use synod_client_core::consumer::ConsumerRecord;
+use synod_client::consumer::ConsumerRecord;
 
 use super::json_path::JsonPath;
 use super::json_text::unescaped;

@@ -1,7 +1,7 @@
 //! Records for unit tests.
 
 use bytes::Bytes;
-use synod_client_core::consumer::ConsumerRecord;
+use synod_client::consumer::ConsumerRecord;
 use synod_wire::batch::Record;
 
 pub(crate) fn record(

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use synod_client_core::consumer::ConsumerRecord;
+use synod_client::consumer::ConsumerRecord;
 use synod_wire::security::Escaped;
 
 /// A piece of a format string.

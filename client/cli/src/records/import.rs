@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
-use synod_client_core::admin::{Admin, ConfigEntry, ConfigResource, ConfigSource};
-use synod_client_core::producer::ProducerRecord;
-use synod_client_core::{Cluster, Error};
+use synod_client::admin::{Admin, ConfigEntry, ConfigResource, ConfigSource};
+use synod_client::producer::ProducerRecord;
+use synod_client::{Cluster, Error};
 use synod_wire::ErrorCode;
 use synod_wire::schedule::TARGET;
 use tokio::sync::OnceCell;

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use serde::de::{Deserialize, Deserializer, Error as _, IgnoredAny};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::value::RawValue;
-use synod_client_core::consumer::ConsumerRecord;
-use synod_client_core::producer::Receipt;
+use synod_client::consumer::ConsumerRecord;
+use synod_client::producer::Receipt;
 
 use super::json_text::tokens;
 

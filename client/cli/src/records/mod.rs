@@ -20,8 +20,8 @@ pub use decoding::{Decoder, Decoding, Part};
 pub use filter::Filter;
 pub use import::ImportCheck;
 pub use json_text::{indent, tokens};
-use synod_client_core::consumer::{ConsumerRecord, Start};
-use synod_client_core::producer::Receipt;
+use synod_client::consumer::{ConsumerRecord, Start};
+use synod_client::producer::Receipt;
 
 use crate::arguments::offset_argument;
 pub use crate::registry::{DecodeError, Decoded, Encoding, Registry};

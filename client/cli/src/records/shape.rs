@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use synod_client_core::producer::ProducerRecord;
+use synod_client::producer::ProducerRecord;
 
 use super::json::{self, Given};
 use super::{Encoding, Part};

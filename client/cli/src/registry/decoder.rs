@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use serde_json::Value;
-use synod_client_core::admin::Admin;
+use synod_client::admin::Admin;
 use synod_schemas::api::Registered;
 use synod_schemas::{Format, Schema, SchemaKey, split_with_header};
 use tokio::time::{Instant, timeout};

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use clap::Args;
-use synod_client_core::admin::Admin;
+use synod_client::admin::Admin;
 use synod_schemas::api::Registered;
 use synod_schemas::{Schema, frame};
 

@@ -1,7 +1,7 @@
 //! Commands that apply one operation to several topics or groups.
 
 use serde::Serialize;
-use synod_client_core::Error;
+use synod_client::Error;
 use synod_wire::security::Escaped;
 
 use super::output::{Failure, all_well, print, print_json};

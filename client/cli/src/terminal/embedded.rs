@@ -3,7 +3,7 @@
 
 use std::io::{self, Read};
 
-use synod_client_core::admin::Admin;
+use synod_client::admin::Admin;
 
 tokio::task_local! {
     static EMBEDDED: Embedding;

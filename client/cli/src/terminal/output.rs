@@ -8,9 +8,9 @@ use std::process::ExitCode;
 use std::sync::{Arc, LazyLock};
 
 use serde::Serialize;
-use synod_client_core::Error;
-use synod_client_core::admin::CreatedTopic;
-use synod_client_core::security::LastDenial;
+use synod_client::Error;
+use synod_client::admin::CreatedTopic;
+use synod_client::security::LastDenial;
 use synod_wire::security::Escaped;
 
 tokio::task_local! {

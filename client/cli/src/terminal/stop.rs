@@ -28,7 +28,7 @@ async fn terminated() {
     match signal(SignalKind::terminate()) {
         Ok(mut terminate) => tokio::select! {
             _ = terminate.recv() => {}
-            () = synod_client_core::hangup::received() => {}
+            () = synod_client::hangup::received() => {}
         },
         // Without a handler the signal ends the process.
         Err(_) => std::future::pending().await,

@@ -1,7 +1,7 @@
 //! Serves the administrative endpoints: turns a request into a command line, and runs it.
 
 use serde_json::{Map, Value, json};
-use synod_client::cli::{CommandError, CommandLine, CommandOutput, Parameter, text_of_file};
+use synod_cli::{CommandError, CommandLine, CommandOutput, Parameter, text_of_file};
 
 use super::endpoints::{ENDPOINTS, Endpoint, field_name};
 use crate::request::{Params, Request};
@@ -150,7 +150,7 @@ fn failure(error: CommandError) -> Response {
 
 #[cfg(test)]
 mod tests {
-    use synod_client::cli::Effect;
+    use synod_cli::Effect;
 
     use super::*;
 

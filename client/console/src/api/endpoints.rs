@@ -1,6 +1,6 @@
 //! The administrative endpoints of the API. Each runs one `synod` command.
 
-use synod_client::cli::{CommandHelp, Parameter};
+use synod_cli::{CommandHelp, Parameter};
 
 pub(crate) struct Endpoint {
     pub(crate) method: &'static str,

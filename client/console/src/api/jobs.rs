@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
-use synod_client::cli::text_of_file;
+use synod_cli::text_of_file;
 use synod_client::wire::duration::{SECOND, parse_duration, require_unit};
 use synod_client::wire::jobs::{
     Job, JobError, Jobs, MAX_LOCK_MS, NewJob, Outcome, Queue, ReceiveOptions,

@@ -8,7 +8,7 @@
 use std::sync::LazyLock;
 
 use serde_json::{Map, Value, json};
-use synod_client::cli::Parameter;
+use synod_cli::Parameter;
 
 use super::endpoints::{ENDPOINTS, Endpoint, field_name};
 use super::jobs;

@@ -1,7 +1,7 @@
 //! `/api/v1/topics/{topic}/records`
 
 use futures_util::stream::{self, StreamExt};
-use synod_client::cli::records::{Filter, write_matched_receipt, write_record};
+use synod_cli::records::{Filter, write_matched_receipt, write_record};
 
 use crate::records::{self, Limits, Query, Reader};
 use crate::request::Request;

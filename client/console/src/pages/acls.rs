@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use serde::Serialize;
 use serde_json::json;
-use synod_client::cli::CommandLine;
+use synod_cli::CommandLine;
 use synod_client::wire::security::{Acl, PatternType, Permission};
 
 use super::topics::topic_page;

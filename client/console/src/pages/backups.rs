@@ -1,7 +1,7 @@
 //! Backups, restores and tiered topics.
 
 use maud::{Markup, html};
-use synod_client::cli::CommandLine;
+use synod_cli::CommandLine;
 use synod_client::wire::backup::{ArchiveStatus, BackupInfo, JobState, JobStatus};
 
 use super::view::{View, duration, now_ms, signed, topic_cell, with_options};

@@ -1,8 +1,8 @@
 //! One broker: its state, its disk, its replicas and its settings.
 
 use maud::html;
-use synod_client::cli::CommandLine;
-use synod_client::cli::reports::ListedBroker;
+use synod_cli::CommandLine;
+use synod_cli::reports::ListedBroker;
 
 use super::view::{View, count, signed, topic_cell};
 use super::{brokers, settings};

@@ -1,9 +1,9 @@
 //! Brokers: drain, maintenance, decommissioning and rebalancing.
 
 use maud::{Markup, html};
+use synod_cli::reports::{ListedBroker, OperationReport};
+use synod_cli::{CommandLine, Effect};
 use synod_client::admin::RegisteredBroker;
-use synod_client::cli::reports::{ListedBroker, OperationReport};
-use synod_client::cli::{CommandLine, Effect};
 
 use super::view::{View, count, ids_cell, optional_cell, signed};
 use crate::action::Action;

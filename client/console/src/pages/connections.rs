@@ -1,8 +1,8 @@
 //! The connections of Kafka clients.
 
 use maud::html;
-use synod_client::cli::CommandLine;
-use synod_client::cli::reports::Connections;
+use synod_cli::CommandLine;
+use synod_cli::reports::Connections;
 
 use super::view::{View, duration_cell, signed};
 use crate::request::Request;

@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 
 use maud::html;
-use synod_client::cli::reports::RedriveCounts;
-use synod_client::cli::{CommandLine, PendingLetters};
+use synod_cli::reports::RedriveCounts;
+use synod_cli::{CommandLine, PendingLetters};
 use synod_client::consumer::ConsumerRecord;
 
 use super::newest::{self, excerpt, header, record_link, text_header};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use maud::{Markup, html};
+use synod_cli::CommandLine;
 use synod_client::admin::{Admin, GroupDescription, ListedGroup, PartitionLag, ReachableGroups};
-use synod_client::cli::CommandLine;
 use synod_client::cluster::TopicPartition;
 use tokio::time::timeout;
 

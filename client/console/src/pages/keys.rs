@@ -1,8 +1,8 @@
 //! The keys of the KV store.
 
 use maud::{Markup, html};
-use synod_client::cli::CommandLine;
-use synod_client::cli::reports::{KeyEntry, KeyListing};
+use synod_cli::CommandLine;
+use synod_cli::reports::{KeyEntry, KeyListing};
 
 use super::view::{View, count, optional_cell, with_options};
 use crate::action::Action;

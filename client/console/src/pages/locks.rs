@@ -1,8 +1,8 @@
 //! Locks, with their holders and waiters.
 
 use maud::{Markup, html};
-use synod_client::cli::CommandLine;
-use synod_client::cli::reports::{Contender, DescribedLease, Lock};
+use synod_cli::CommandLine;
+use synod_cli::reports::{Contender, DescribedLease, Lock};
 
 use super::keys;
 use super::view::View;

@@ -1,7 +1,7 @@
 //! Mirrors of other clusters: their lag, what is stuck, and their promotion.
 
 use maud::{Markup, html};
-use synod_client::cli::CommandLine;
+use synod_cli::CommandLine;
 use synod_client::wire::mirror::{MirrorState, MirrorStatus, MirroredTopicStatus};
 
 use super::view::{self, View, count, duration, duration_cell, signed, topic_cell, with_options};

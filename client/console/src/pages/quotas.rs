@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 use serde_json::json;
-use synod_client::cli::CommandLine;
-use synod_client::cli::reports::Quota;
+use synod_cli::CommandLine;
+use synod_cli::reports::Quota;
 
 use super::view::{View, choice};
 use crate::action::Action;

@@ -1,8 +1,8 @@
 //! Partition reassignments and their progress.
 
 use maud::{Markup, html};
-use synod_client::cli::CommandLine;
-use synod_client::cli::reports::ReassignmentProgress;
+use synod_cli::CommandLine;
+use synod_cli::reports::ReassignmentProgress;
 
 use super::view::{View, count, ids_cell, signed, topic_cell, with_options};
 use crate::action::Action;

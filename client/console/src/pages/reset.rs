@@ -1,8 +1,8 @@
 //! Resetting the offsets of a consumer group or a queue, after a preview.
 
 use maud::{Markup, html};
-use synod_client::cli::CommandLine;
-use synod_client::cli::reports::ResetOffset;
+use synod_cli::CommandLine;
+use synod_cli::reports::ResetOffset;
 
 use super::view::{View, choice, count, signed};
 use crate::action::Action;

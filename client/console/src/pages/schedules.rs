@@ -6,9 +6,9 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use maud::{Markup, html};
+use synod_cli::reports::DescribedTopic;
+use synod_cli::{CommandLine, CommandOutput};
 use synod_client::admin::{Admin, ConfigResource, ScheduleStatus};
-use synod_client::cli::reports::DescribedTopic;
-use synod_client::cli::{CommandLine, CommandOutput};
 use synod_client::consumer::ConsumerRecord;
 use synod_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use synod_client::wire::schedule::{

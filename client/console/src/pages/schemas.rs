@@ -1,8 +1,8 @@
 //! The subjects of the schema registry, their versions, and the differences between those.
 
 use maud::{Markup, html};
-use synod_client::cli::CommandLine;
-use synod_client::cli::reports::{
+use synod_cli::CommandLine;
+use synod_cli::reports::{
     DescribedSchema, ListedSubject, SchemaDiff, SchemaSettings, SchemaVersion,
 };
 

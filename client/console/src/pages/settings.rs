@@ -1,8 +1,8 @@
 //! The cluster's settings, and the table of settings that topics and brokers have too.
 
 use maud::{Markup, html};
+use synod_cli::CommandLine;
 use synod_client::admin::{BrokerSetting, ConfigSource};
-use synod_client::cli::CommandLine;
 
 use super::view::equivalent;
 use crate::action::Action;

@@ -2,9 +2,9 @@
 
 use futures_util::future::join_all;
 use maud::{Markup, html};
+use synod_cli::CommandLine;
+use synod_cli::reports::{HangingSummary, TransactionSummary};
 use synod_client::admin::Admin;
-use synod_client::cli::CommandLine;
-use synod_client::cli::reports::{HangingSummary, TransactionSummary};
 
 use super::view::{self, View, duration_cell, signed, topic_cell, with_options};
 use crate::action::Action;

@@ -1,8 +1,8 @@
 //! SCRAM users.
 
 use maud::html;
-use synod_client::cli::CommandLine;
-use synod_client::cli::reports::ListedUser;
+use synod_cli::CommandLine;
+use synod_cli::reports::ListedUser;
 
 use super::view::View;
 use crate::action::Action;

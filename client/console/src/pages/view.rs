@@ -4,7 +4,7 @@ use std::any::type_name;
 use std::sync::Arc;
 
 use maud::{Markup, html};
-use synod_client::cli::{CommandLine, CommandOutput};
+use synod_cli::{CommandLine, CommandOutput};
 
 use crate::request::{Params, Request, link};
 use crate::response::Problem;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use synod_client::cli::records::{BodyFormat, ImportCheck, parse_body};
+use synod_cli::records::{BodyFormat, ImportCheck, parse_body};
 use synod_client::producer::{Producer, ProducerConfig, ProducerRecord, Receipt};
 use synod_client::{Cluster, Error};
 use tokio::task::coop::consume_budget;

@@ -5,9 +5,9 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_cli::records::{Decoder, Decoding, Filter, Registry, parse_position};
 use synod_client::Cluster;
 use synod_client::admin::Admin;
-use synod_client::cli::records::{Decoder, Decoding, Filter, Registry, parse_position};
 use synod_client::cluster::{Isolation, OffsetSpec, Topic, TopicPartition};
 use synod_client::consumer::Start;
 use tokio::time::timeout;

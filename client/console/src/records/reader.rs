@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{self, LocalBoxStream, StreamExt};
-use synod_client::cli::records::write_record;
+use synod_cli::records::write_record;
 use synod_client::consumer::ConsumerRecord;
 
 use super::{Cursor, Limits, Query, Scan};

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use synod_client::cli::records::Part;
+use synod_cli::records::Part;
 use synod_client::consumer::ConsumerRecord;
 
 use super::Query;

@@ -5,7 +5,7 @@ use std::num::NonZeroU64;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use synod_client::cli::records::size_of;
+use synod_cli::records::size_of;
 use synod_client::cluster::TopicPartition;
 use synod_client::consumer::{Consumer, ConsumerConfig, ConsumerRecord, Start};
 use tokio::task::{spawn_blocking, yield_now};

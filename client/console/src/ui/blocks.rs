@@ -1,7 +1,7 @@
 //! Cards, badges, notices and other small parts.
 
 use maud::{Markup, html};
-use synod_client::cli::CommandLine;
+use synod_cli::CommandLine;
 use synod_client::wire::security::Escaped;
 
 use crate::request::Request;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use synod_client_core::admin::{Admin, ConfigResource, ConfigSource};
+use synod_client::admin::{Admin, ConfigResource, ConfigSource};
 use synod_wire::security::{Acl, PatternType, ResourceType};
 use toml::Table;
 

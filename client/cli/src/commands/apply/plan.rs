@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::Serialize;
-use synod_client_core::admin::{Admin, QuotaEntity};
+use synod_client::admin::{Admin, QuotaEntity};
 use synod_wire::ErrorCode;
 use synod_wire::jobs::delay_topic;
 use synod_wire::schedule::TARGET;

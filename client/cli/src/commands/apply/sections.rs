@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use clap::{Args, FromArgMatches};
-use synod_client_core::admin::QuotaEntity;
+use synod_client::admin::QuotaEntity;
 use synod_wire::security::Permission;
 use toml::{Table, Value};
 

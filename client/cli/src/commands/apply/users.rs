@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
-use synod_client_core::Error;
-use synod_client_core::admin::Admin;
-use synod_client_core::security::scram;
+use synod_client::Error;
+use synod_client::admin::Admin;
+use synod_client::security::scram;
 use synod_wire::jobs::{AccessKey, KeyCommand};
 use synod_wire::security::{Acl, PasswordCommand, ScramMechanism};
 

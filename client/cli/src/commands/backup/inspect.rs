@@ -4,7 +4,7 @@ use futures_util::future::LocalBoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use synod_client_core::admin::Admin;
+use synod_client::admin::Admin;
 use synod_wire::backup::{BackupCommand as Command, BackupInfo, Verified};
 
 use super::args::{ListArgs, StoreArgs, VerifyArgs};

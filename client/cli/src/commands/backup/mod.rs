@@ -14,8 +14,8 @@ use args::{CreateArgs, RestoreArgs};
 use futures_util::future::LocalBoxFuture;
 use inspect::ReadStore;
 use serde::de::DeserializeOwned;
-use synod_client_core::Error;
-use synod_client_core::admin::Admin;
+use synod_client::Error;
+use synod_client::admin::Admin;
 use synod_wire::backup::{BackupCommand as Command, JobStatus};
 
 use crate::terminal::output::{Failure, conclude, print};

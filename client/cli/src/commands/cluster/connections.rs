@@ -7,8 +7,8 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use serde::Deserialize;
 use serde_json::json;
-use synod_client_core::Error;
-use synod_client_core::admin::Admin;
+use synod_client::Error;
+use synod_client::admin::Admin;
 use synod_wire::messages::operate_cluster::OperateClusterRequest;
 use synod_wire::{ApiKey, ErrorCode};
 

@@ -4,7 +4,7 @@ use clap::Args;
 
 use std::time::Duration;
 
-use synod_client_core::admin::Admin;
+use synod_client::admin::Admin;
 
 use crate::access::admin_args::AdminArgs;
 use crate::access::connect::parse_timeout;

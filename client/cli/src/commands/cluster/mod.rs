@@ -9,7 +9,7 @@ pub(crate) mod recover;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use synod_client_core::admin::{ClusterOperation as Operation, LogDir};
+use synod_client::admin::{ClusterOperation as Operation, LogDir};
 
 use super::reassignments::{self, MovesArgs};
 use crate::access::admin_args::AdminArgs;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Args;
-use synod_client_core::admin::{Admin, ClusterOperation as Operation, Outlook, ReplicaFault};
+use synod_client::admin::{Admin, ClusterOperation as Operation, Outlook, ReplicaFault};
 use synod_wire::ErrorCode;
 
 use crate::access::admin_args::AdminArgs;
@@ -174,10 +174,7 @@ async fn drain(
 
 /// Removes a drained broker once another has its vote. The inner error is the controller's reason
 /// for rejecting that; after the outer one the outcome is unknown.
-async fn remove(
-    admin: &Admin,
-    id: i32,
-) -> Result<Result<Outlook, String>, synod_client_core::Error> {
+async fn remove(admin: &Admin, id: i32) -> Result<Result<Outlook, String>, synod_client::Error> {
     match retry_if_rejected(admin, &Operation::Remove(id), false, HAND_OVER).await {
         Err(error) if is_refusal(&error) => Ok(Err(error.to_string())),
         removed => removed.map(Ok),
@@ -190,7 +187,7 @@ async fn retry_if_rejected(
     operation: &Operation,
     dry_run: bool,
     limit: Duration,
-) -> Result<Outlook, synod_client_core::Error> {
+) -> Result<Outlook, synod_client::Error> {
     let deadline = Deadline::new(limit);
     loop {
         match admin.operate(operation, dry_run).await {
@@ -225,11 +222,11 @@ fn drain_goes_on(failure: Failure, id: i32) -> Failure {
 }
 
 /// Whether the broker already is a voter, or already is excluded from voting, as requested.
-fn is_already_so(error: &synod_client_core::Error) -> bool {
+fn is_already_so(error: &synod_client::Error) -> bool {
     matches!(error.code(), Some(ErrorCode::DUPLICATE_VOTER | ErrorCode::VOTER_NOT_FOUND))
 }
 
-fn is_refusal(error: &synod_client_core::Error) -> bool {
+fn is_refusal(error: &synod_client::Error) -> bool {
     error.code() == Some(ErrorCode::INVALID_REQUEST)
 }
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use serde::Serialize;
-use synod_client_core::admin::{Admin, RegisteredBroker, ReplicaRole, ReplicaStatus};
-use synod_client_core::cluster::TopicPartition;
+use synod_client::admin::{Admin, RegisteredBroker, ReplicaRole, ReplicaStatus};
+use synod_client::cluster::TopicPartition;
 
 use crate::access::admin_args::AdminArgs;
 use crate::arguments::topic_names::did_you_mean;

@@ -6,8 +6,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde_json::json;
-use synod_client_core::admin::{Admin, ClusterOperation, Remains};
-use synod_client_core::{Cluster, Error};
+use synod_client::admin::{Admin, ClusterOperation, Remains};
+use synod_client::{Cluster, Error};
 
 use crate::access::admin_args::AdminArgs;
 use crate::reassignment::copying::ids;

@@ -1,8 +1,8 @@
 //! The arguments of `synod doctor`, and how it reaches the brokers' HTTP ports.
 
 use clap::Args;
-use synod_client_core::ClientConfig;
-use synod_client_core::admin::RegisteredBroker;
+use synod_client::ClientConfig;
+use synod_client::admin::RegisteredBroker;
 
 use crate::access::admin_args::AdminArgs;
 use crate::access::http::Http;

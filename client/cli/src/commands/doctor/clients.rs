@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use futures_util::{StreamExt, stream};
-use synod_client_core::admin::Admin;
-use synod_client_core::cluster::{Isolation, OffsetSpec, TopicPartition};
+use synod_client::admin::Admin;
+use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
 use tokio::time::sleep;
 
 use super::finding::{Finding, Status, judge};

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use serde::Serialize;
-use synod_client_core::Error;
+use synod_client::Error;
 use synod_wire::ErrorCode;
 use tokio::time::timeout;
 

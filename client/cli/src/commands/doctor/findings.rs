@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 
 use futures_util::future::{LocalBoxFuture, join_all};
-use synod_client_core::Error;
-use synod_client_core::admin::Admin;
+use synod_client::Error;
+use synod_client::admin::Admin;
 
 pub use super::clients::client_findings;
 pub use super::finding::{Finding, Status};

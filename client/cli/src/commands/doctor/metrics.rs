@@ -1,6 +1,6 @@
 //! The brokers' metrics, read from their HTTP ports in the same way as `doctor` does.
 
-use synod_client_core::admin::RegisteredBroker;
+use synod_client::admin::RegisteredBroker;
 
 use super::args::{DoctorArgs, USUAL_HTTP_PORT, http_of, http_port};
 use super::probe;

@@ -20,9 +20,9 @@ use futures_util::future::join_all;
 pub(crate) use metrics::scrape;
 use probe::{Examined, Reached};
 use serde::Serialize;
-use synod_client_core::admin::{Admin, ClusterDescription};
-use synod_client_core::cluster::{Broker, Topic};
-use synod_client_core::{ClientConfig, Error};
+use synod_client::admin::{Admin, ClusterDescription};
+use synod_client::cluster::{Broker, Topic};
+use synod_client::{ClientConfig, Error};
 
 use crate::access::http::Http;
 use crate::inspection::survey::{MOST_NAMED, Problem, Survey};
@@ -252,7 +252,7 @@ fn print_diagnosis(diagnosis: &Diagnosis) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
-    use synod_client_core::Versions;
+    use synod_client::Versions;
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! Findings about backups, and the test that all brokers can use the object store.
 
 use jiff::Timestamp;
-use synod_client_core::admin::Admin;
+use synod_client::admin::Admin;
 use synod_wire::backup::{ArchiveStatus, BackupCommand, JobState};
 
 use super::cluster_finding;

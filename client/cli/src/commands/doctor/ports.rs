@@ -1,6 +1,6 @@
 //! Ports of a broker that are less protected than its others.
 
-use synod_client_core::admin::{Admin, ConfigResource};
+use synod_client::admin::{Admin, ConfigResource};
 
 use super::finding::{Finding, Status};
 

@@ -3,9 +3,9 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use synod_client_core::admin::Admin;
-use synod_client_core::cluster::Broker;
-use synod_client_core::{ClientConfig, Connection, Error, Versions};
+use synod_client::admin::Admin;
+use synod_client::cluster::Broker;
+use synod_client::{ClientConfig, Connection, Error, Versions};
 use synod_wire::ErrorCode;
 use synod_wire::messages::describe_cluster::DescribeClusterRequest;
 use synod_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use synod_client_core::admin::{Admin, LogDir};
+use synod_client::admin::{Admin, LogDir};
 use synod_wire::mirror::{MirrorState, MirrorStatus};
 
 use super::finding::{Finding, Status, judge};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use synod_client_core::consumer::Start;
+use synod_client::consumer::Start;
 
 use crate::access::admin_args::AdminArgs;
 use crate::access::connect::parse_timeout;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use serde::Serialize;
-use synod_client_core::admin::{Admin, ConfigChange};
+use synod_client::admin::{Admin, ConfigChange};
 
 use crate::access::admin_args::AdminArgs;
 use crate::arguments::complete;

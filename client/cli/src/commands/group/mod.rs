@@ -6,12 +6,10 @@ pub(crate) mod config;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use synod_client_core::Error;
-use synod_client_core::admin::{
-    Admin, GroupDescription, GroupMember, PartitionLag, ReachableGroups,
-};
-use synod_client_core::cluster::{Isolation, OffsetSpec, PerPartition, TopicPartition};
-use synod_client_core::consumer::{CommittedOffset, Start};
+use synod_client::Error;
+use synod_client::admin::{Admin, GroupDescription, GroupMember, PartitionLag, ReachableGroups};
+use synod_client::cluster::{Isolation, OffsetSpec, PerPartition, TopicPartition};
+use synod_client::consumer::{CommittedOffset, Start};
 use synod_wire::security::Escaped;
 
 use crate::access::admin_args::AdminArgs;

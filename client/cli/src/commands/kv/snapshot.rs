@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use serde_json::json;
-use synod_client_core::security::random;
+use synod_client::security::random;
 use synod_etcd::messages::{
     Empty, KeyValue, RestoreClear, RestoreFinish, RestoreLoad, RestoreRequest, RestoreResponse,
     RestoreStep, SnapshotLease, SnapshotPart, SnapshotRequest, Text,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use synod_client_core::ClientConfig;
+use synod_client::ClientConfig;
 use synod_etcd::messages::Empty;
 use synod_etcd::protobuf::Message;
 use synod_etcd::{Code, Error, Rpc};

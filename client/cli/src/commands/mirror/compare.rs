@@ -5,10 +5,10 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 
-use synod_client_core::Error;
-use synod_client_core::admin::ConfigResource;
-use synod_client_core::cluster::TopicPartition;
-use synod_client_core::consumer::ConsumerRecord;
+use synod_client::Error;
+use synod_client::admin::ConfigResource;
+use synod_client::cluster::TopicPartition;
+use synod_client::consumer::ConsumerRecord;
 
 use super::source::{Both, Reader};
 

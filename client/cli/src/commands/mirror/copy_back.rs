@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
-use synod_client_core::Error;
-use synod_client_core::admin::ConfigResource;
-use synod_client_core::cluster::{Isolation, TopicPartition};
-use synod_client_core::consumer::{CommittedOffset, ConsumerRecord};
-use synod_client_core::producer::{Delivery, Producer, ProducerConfig, ProducerRecord};
+use synod_client::Error;
+use synod_client::admin::ConfigResource;
+use synod_client::cluster::{Isolation, TopicPartition};
+use synod_client::consumer::{CommittedOffset, ConsumerRecord};
+use synod_client::producer::{Delivery, Producer, ProducerConfig, ProducerRecord};
 use synod_wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };

@@ -9,7 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use serde::Deserialize;
-use synod_client_core::text_of_file;
+use synod_client::text_of_file;
 use synod_wire::security::{Escaped, ScramCredential, ScramMechanism};
 
 use crate::access::admin_args::AdminArgs;

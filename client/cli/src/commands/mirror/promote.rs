@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use jiff::Timestamp;
-use synod_client_core::admin::Admin;
+use synod_client::admin::Admin;
 use synod_wire::mirror::{MirrorOperation, MirrorState, MirrorStatus};
 
 use super::status::{find, is_scanned, print_notes, problems, wait};

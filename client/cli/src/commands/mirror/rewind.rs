@@ -9,9 +9,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::json;
-use synod_client_core::admin::Admin;
-use synod_client_core::cluster::{Isolation, TopicPartition};
-use synod_client_core::consumer::ConsumerRecord;
+use synod_client::admin::Admin;
+use synod_client::cluster::{Isolation, TopicPartition};
+use synod_client::consumer::ConsumerRecord;
 use synod_wire::mirror::{MirrorOperation, SourceQuery};
 
 use super::source::{Reader, bounds};

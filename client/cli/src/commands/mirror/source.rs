@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use synod_client_core::admin::Admin;
-use synod_client_core::cluster::{Isolation, OffsetSpec, TopicPartition};
-use synod_client_core::consumer::{Consumer, ConsumerConfig, ConsumerRecord, OffsetReset, Start};
-use synod_client_core::{ClientConfig, Cluster, Error};
+use synod_client::admin::Admin;
+use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
+use synod_client::consumer::{Consumer, ConsumerConfig, ConsumerRecord, OffsetReset, Start};
+use synod_client::{ClientConfig, Cluster, Error};
 use synod_wire::mirror::MirrorStatus;
 
 use super::status::find;
@@ -80,8 +80,7 @@ pub(super) async fn bounds(
     let list = |spec| admin.cluster().list_offsets(partitions.to_vec(), spec, isolation);
     let (starts, ends) = (list(OffsetSpec::Beginning).await, list(OffsetSpec::End).await);
     let ranges = starts.into_iter().zip(ends.into_values()).map(|((partition, start), end)| {
-        let offset =
-            |it: Option<synod_client_core::cluster::FoundOffset>| it.map_or(0, |it| it.offset);
+        let offset = |it: Option<synod_client::cluster::FoundOffset>| it.map_or(0, |it| it.offset);
         (partition, start.and_then(|start| Ok(offset(start)..offset(end?))))
     });
     ranges.collect()

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::Args;
-use synod_client_core::admin::Admin;
+use synod_client::admin::Admin;
 use synod_wire::mirror::{MirrorState, MirrorStatus, MirroredPartitionStatus, MirroredTopicStatus};
 use synod_wire::security::Escaped;
 use tokio::time::{Instant, sleep};

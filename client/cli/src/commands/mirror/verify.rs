@@ -2,7 +2,7 @@
 
 use clap::Args;
 use serde::Serialize;
-use synod_client_core::cluster::{Isolation, TopicPartition};
+use synod_client::cluster::{Isolation, TopicPartition};
 use synod_wire::mirror::{MirrorState, MirroredTopicStatus};
 
 use super::compare::Comparer;
@@ -63,7 +63,7 @@ async fn verify(
     comparer: &mut Comparer,
     topic: &MirroredTopicStatus,
     verified: &mut Verified,
-) -> Result<(), synod_client_core::Error> {
+) -> Result<(), synod_client::Error> {
     let (name, is_promoted) = (topic.name.as_str(), topic.state == MirrorState::Promoted);
     let source_count = both.source.cluster().refresh_topic(name).await?.partitions.len();
     if source_count != topic.partitions.len() {

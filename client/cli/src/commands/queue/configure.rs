@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
-use synod_client_core::Error;
-use synod_client_core::admin::{Admin, ConfigChange, ConfigResource, NewTopic};
-use synod_client_core::cluster::{Isolation, OffsetSpec};
+use synod_client::Error;
+use synod_client::admin::{Admin, ConfigChange, ConfigResource, NewTopic};
+use synod_client::cluster::{Isolation, OffsetSpec};
 use synod_wire::ErrorCode;
 use synod_wire::jobs::{UNLIMITED_DELIVERIES, delay_topic};
 use synod_wire::queues::{

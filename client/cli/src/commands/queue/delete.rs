@@ -1,8 +1,8 @@
 //! `synod queue delete` and `undelete`
 
 use clap::Args;
-use synod_client_core::Error;
-use synod_client_core::admin::{Admin, ConfigChange};
+use synod_client::Error;
+use synod_client::admin::{Admin, ConfigChange};
 use synod_wire::queues::{DeletionScope, QueueCommand, QueueDescription};
 use synod_wire::security::Escaped;
 

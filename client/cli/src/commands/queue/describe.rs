@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::stream::{self, StreamExt};
-use synod_client_core::Error;
-use synod_client_core::admin::{Admin, GroupMember, PartitionLag, ShareOffset};
-use synod_client_core::cluster::TopicPartition;
-use synod_client_core::consumer::CommittedOffset;
+use synod_client::Error;
+use synod_client::admin::{Admin, GroupMember, PartitionLag, ShareOffset};
+use synod_client::cluster::TopicPartition;
+use synod_client::consumer::CommittedOffset;
 use synod_wire::ErrorCode;
 use synod_wire::jobs::delay_topic;
 use synod_wire::queues::{QueueDescription, RecentWorker};

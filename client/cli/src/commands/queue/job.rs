@@ -14,7 +14,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use rustix::fs::{Access, access};
 use rustix::process::{Pid, Signal, kill_process_group};
-use synod_client_core::consumer::{Acknowledgement, ConsumerRecord, ShareRecord};
+use synod_client::consumer::{Acknowledgement, ConsumerRecord, ShareRecord};
 use tokio::io::AsyncReadExt;
 use tokio::process::{Child, ChildStderr, Command};
 use tokio::sync::watch;

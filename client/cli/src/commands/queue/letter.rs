@@ -3,10 +3,10 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
-use synod_client_core::admin::Admin;
-use synod_client_core::cluster::{Isolation, TopicPartition};
-use synod_client_core::consumer::{Consumer, ConsumerConfig, ConsumerRecord, OffsetReset, Start};
-use synod_client_core::producer::ProducerRecord;
+use synod_client::admin::Admin;
+use synod_client::cluster::{Isolation, TopicPartition};
+use synod_client::consumer::{Consumer, ConsumerConfig, ConsumerRecord, OffsetReset, Start};
+use synod_client::producer::ProducerRecord;
 use synod_wire::jobs::{ADDRESS, DEAD_LETTER_PREFIX, Queue};
 use synod_wire::partition_for_key;
 use synod_wire::schedule::{DELAY, DELIVER_AT, SCHEDULE_ID};

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use synod_client_core::Error;
-use synod_client_core::admin::Admin;
+use synod_client::Error;
+use synod_client::admin::Admin;
 use synod_wire::queues::{FINISHED_RETENTION, QueueKind, TopicRole, is_fifo};
 use synod_wire::schedule::TARGET;
 

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use clap::Args;
 use futures_util::stream::{self, StreamExt};
 use jiff::Timestamp;
-use synod_client_core::admin::Admin;
-use synod_client_core::cluster::{Isolation, OffsetSpec, TopicPartition};
-use synod_client_core::consumer::{ConsumerRecord, Start};
+use synod_client::admin::Admin;
+use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
+use synod_client::consumer::{ConsumerRecord, Start};
 use synod_wire::jobs::{ADDRESS, Command, Queue};
 
 use super::configure::{ISOLATION, definition};

@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use futures_util::future::LocalBoxFuture;
-use synod_client_core::Error;
-use synod_client_core::admin::Admin;
-use synod_client_core::cluster::{Isolation, OffsetSpec, TopicPartition};
-use synod_client_core::consumer::CommittedOffset;
+use synod_client::Error;
+use synod_client::admin::Admin;
+use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
+use synod_client::consumer::CommittedOffset;
 use synod_wire::jobs::{Command, Queue};
 use synod_wire::queues::TopicRole;
 

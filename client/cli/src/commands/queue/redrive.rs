@@ -7,11 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
-use synod_client_core::Compression;
-use synod_client_core::admin::{Admin, ConfigResource};
-use synod_client_core::cluster::{Isolation, TopicPartition};
-use synod_client_core::consumer::{ConsumerRecord, Start};
-use synod_client_core::producer::{
+use synod_client::Compression;
+use synod_client::admin::{Admin, ConfigResource};
+use synod_client::cluster::{Isolation, TopicPartition};
+use synod_client::consumer::{ConsumerRecord, Start};
+use synod_client::producer::{
     ProducerConfig, ProducerRecord, TransactionError, TransactionalProducer,
 };
 use synod_wire::ErrorCode;

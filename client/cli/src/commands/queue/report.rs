@@ -3,8 +3,8 @@
 use std::cell::Cell;
 
 use serde::Serialize;
-use synod_client_core::admin::Admin;
-use synod_client_core::consumer::{Acknowledgement, ShareConsumer, ShareRecord};
+use synod_client::admin::Admin;
+use synod_client::consumer::{Acknowledgement, ShareConsumer, ShareRecord};
 use synod_wire::ErrorCode;
 use synod_wire::jobs::{Command, Queue, UNLIMITED_DELIVERIES};
 

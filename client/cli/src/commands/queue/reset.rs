@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use synod_client_core::consumer::CommittedOffset;
+use synod_client::consumer::CommittedOffset;
 use synod_wire::ErrorCode;
 
 use crate::commands::group::args::ResetArgs;

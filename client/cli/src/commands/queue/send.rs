@@ -6,8 +6,8 @@ use std::os::unix::ffi::OsStringExt;
 
 use bytes::Bytes;
 use clap::Args;
-use synod_client_core::admin::Admin;
-use synod_client_core::producer::{Producer, ProducerConfig};
+use synod_client::admin::Admin;
+use synod_client::producer::{Producer, ProducerConfig};
 use synod_wire::jobs::{ADDRESS, Queue};
 use synod_wire::security::Escaped;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use synod_client_core::admin::Admin;
+use synod_client::admin::Admin;
 
 use super::configure::definition;
 use crate::terminal::output::Failure;

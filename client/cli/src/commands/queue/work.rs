@@ -8,8 +8,8 @@ use clap::Args;
 use futures_util::StreamExt;
 use futures_util::future::{LocalBoxFuture, OptionFuture};
 use futures_util::stream::FuturesUnordered;
-use synod_client_core::Error;
-use synod_client_core::consumer::{
+use synod_client::Error;
+use synod_client::consumer::{
     Acknowledgement, AcknowledgementMode, ShareConfig, ShareConsumer, ShareRecord,
 };
 use tokio::time::{Instant, sleep};

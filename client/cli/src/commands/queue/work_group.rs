@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use synod_client_core::Error;
-use synod_client_core::admin::Admin;
-use synod_client_core::cluster::{Isolation, OffsetSpec, TopicPartition};
-use synod_client_core::consumer::ShareConsumer;
+use synod_client::Error;
+use synod_client::admin::Admin;
+use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
+use synod_client::consumer::ShareConsumer;
 use tokio::time::{Instant, sleep};
 
 use super::configure::{DEAD_LETTER_TOPIC, own_configs};

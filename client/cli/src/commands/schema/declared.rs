@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde_json::Value;
-use synod_client_core::admin::Admin;
+use synod_client::admin::Admin;
 use synod_schemas::api::{Compatibility, Config};
 
 use super::files::{FileOptions, Loaded};

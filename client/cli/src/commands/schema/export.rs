@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use futures_util::{StreamExt, stream};
 use serde_json::json;
-use synod_client_core::text_of_file;
+use synod_client::text_of_file;
 use synod_schemas::api::{Bundle, Registered};
 
 use super::files::read_text;

@@ -5,7 +5,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use synod_client_core::text_of_file;
+use synod_client::text_of_file;
 use synod_schemas::api::Reference;
 use synod_schemas::limits::{REFERENCE_COUNT, SCHEMA_SIZE};
 use synod_schemas::{Format, ParseError, Schema, Source, defines_avro_type};

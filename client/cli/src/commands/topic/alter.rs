@@ -1,8 +1,8 @@
 //! `synod topic alter`
 
 use serde::Serialize;
-use synod_client_core::admin::{Admin, ConfigChange, ConfigResource};
-use synod_client_core::cluster::TopicPartition;
+use synod_client::admin::{Admin, ConfigChange, ConfigResource};
+use synod_client::cluster::TopicPartition;
 
 use super::args::AlterArgs;
 use crate::arguments::topic_names::{self, Patterns};

@@ -2,8 +2,8 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use synod_client_core::Error;
-use synod_client_core::admin::{Admin, DeletedTopic};
+use synod_client::Error;
+use synod_client::admin::{Admin, DeletedTopic};
 use synod_wire::ErrorCode;
 
 use super::args::{ListArgs, PurgeArgs, UndeleteArgs};

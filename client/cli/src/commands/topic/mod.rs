@@ -13,12 +13,12 @@ use args::{
     AddPartitionsArgs, CreateArgs, DeleteArgs, DescribeArgs, ListArgs, TopicCommand, TrimArgs,
 };
 use serde::Serialize;
-use synod_client_core::Error;
-use synod_client_core::admin::{Admin, ConfigEntry, ConfigResource, ConfigSource, NewTopic};
-use synod_client_core::cluster::{
+use synod_client::Error;
+use synod_client::admin::{Admin, ConfigEntry, ConfigResource, ConfigSource, NewTopic};
+use synod_client::cluster::{
     FoundOffset, Isolation, OffsetSpec, Partition, PerPartition, Topic, TopicPartition,
 };
-use synod_client_core::consumer::{self, Start};
+use synod_client::consumer::{self, Start};
 use synod_wire::ErrorCode;
 
 use super::{consume, produce, reassignments};

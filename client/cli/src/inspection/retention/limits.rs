@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use synod_client_core::admin::ConfigChange;
+use synod_client::admin::ConfigChange;
 use synod_wire::messages::describe_configs::DescribeConfigsResourceResult as Described;
 
 use crate::inspection::topic_settings::DEFAULT_AGE_MS;

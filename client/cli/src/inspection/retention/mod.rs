@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
-use synod_client_core::Error;
-use synod_client_core::admin::{Admin, ConfigChange};
-use synod_client_core::cluster::{Isolation, OffsetSpec, Topic, TopicPartition};
+use synod_client::Error;
+use synod_client::admin::{Admin, ConfigChange};
+use synod_client::cluster::{Isolation, OffsetSpec, Topic, TopicPartition};
 use tokio::time::timeout;
 
 use super::sizes::TotalSizes;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
+use synod_cli::findings::{Finding, Status, client_findings};
 use synod_client::admin::Admin;
-use synod_client::cli::findings::{Finding, Status, client_findings};
 use synod_client::wire::security::Escaped;
 
 use super::activity::Activities;

@@ -7,8 +7,8 @@ use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 
 use maud::{Markup, html};
+use synod_cli::findings::{ClusterFindings, Finding, Status};
 use synod_client::admin::Admin;
-use synod_client::cli::findings::{ClusterFindings, Finding, Status};
 use synod_client::{ClientConfig, Cluster};
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};

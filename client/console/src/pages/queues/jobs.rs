@@ -1,8 +1,8 @@
 //! The oldest jobs of a queue, and sending one.
 
 use maud::{Markup, html};
-use synod_client::cli::CommandLine;
-use synod_client::cli::reports::QueueJob;
+use synod_cli::CommandLine;
+use synod_cli::reports::QueueJob;
 
 use super::{Tab, page};
 use crate::action::Action;

@@ -4,8 +4,8 @@ mod configs;
 pub(crate) mod jobs;
 
 use maud::{Markup, html};
-use synod_client::cli::CommandLine;
-use synod_client::cli::reports::{Queue, QueueCounts};
+use synod_cli::CommandLine;
+use synod_cli::reports::{Queue, QueueCounts};
 
 use super::trend::Trend;
 use super::view::{self, View, count, duration, duration_cell, signed, topic_cell, with_options};

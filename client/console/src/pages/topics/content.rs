@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::ops::Range;
 
 use maud::{Markup, PreEscaped, html};
-use synod_client::cli::records::{Filter, indent, tokens};
+use synod_cli::records::{Filter, indent, tokens};
 use synod_client::wire::security::Escaped;
 
 use super::record_link;

@@ -1,8 +1,8 @@
 //! Deleted topics: listing, restoring and purging them.
 
 use maud::html;
+use synod_cli::CommandLine;
 use synod_client::admin::DeletedTopic;
-use synod_client::cli::CommandLine;
 
 use super::topic_link;
 use crate::action::Action;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
-use synod_client::cli::CommandLine;
-use synod_client::cli::reports::ListedTopic;
+use synod_cli::CommandLine;
+use synod_cli::reports::ListedTopic;
 use synod_client::cluster::Metadata;
 use synod_client::wire::queues::TopicRole;
 

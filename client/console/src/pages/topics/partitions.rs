@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use maud::html;
-use synod_client::cli::CommandLine;
+use synod_cli::CommandLine;
 use synod_client::cluster::{Isolation, OffsetSpec, Partition, TopicPartition};
 use tokio::time::timeout;
 

@@ -3,8 +3,8 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use maud::{Markup, html};
 use serde_json::{Value, json};
-use synod_client::cli::records::{Encoding, Part, size_of, write_record};
-use synod_client::cli::{CommandLine, EncodeOptions, escaped_json};
+use synod_cli::records::{Encoding, Part, size_of, write_record};
+use synod_cli::{CommandLine, EncodeOptions, escaped_json};
 use synod_client::consumer::ConsumerRecord;
 
 use super::{content, lines, record, record_link, topic_link};

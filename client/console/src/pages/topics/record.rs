@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use maud::{Markup, html};
-use synod_client::cli::CommandLine;
-use synod_client::cli::records::Part;
+use synod_cli::CommandLine;
+use synod_cli::records::Part;
 use synod_client::cluster::Isolation;
 use synod_client::consumer::{ConsumerRecord, Start};
 

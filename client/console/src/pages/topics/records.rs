@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
 use maud::{Markup, html};
-use synod_client::cli::CommandLine;
-use synod_client::cli::records::Filter;
+use synod_cli::CommandLine;
+use synod_cli::records::Filter;
 use tokio::time::timeout;
 
 use super::{content, produce, tail, topic_link, topic_page};

@@ -1,8 +1,8 @@
 //! A topic's settings, and changing one.
 
 use maud::html;
+use synod_cli::CommandLine;
 use synod_client::admin::{ConfigResource, ConfigSource};
-use synod_client::cli::CommandLine;
 
 use super::{topic_link, topic_page};
 use crate::pages::settings::{change_with, table, value_field};

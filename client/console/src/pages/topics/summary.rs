@@ -1,9 +1,9 @@
 //! The figures above a topic's tabs. The script loads them, so that they delay no page.
 
 use maud::{Markup, html};
+use synod_cli::reports::ListedTopic;
+use synod_cli::{CommandLine, TopicFeatures};
 use synod_client::admin::{Admin, ConfigEntry, ConfigResource};
-use synod_client::cli::reports::ListedTopic;
-use synod_client::cli::{CommandLine, TopicFeatures};
 use synod_client::cluster::{Isolation, OffsetSpec, Topic, TopicPartition};
 
 use super::{health, topic_link};

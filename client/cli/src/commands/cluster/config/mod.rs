@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use synod_client_core::admin::{Admin, BrokerSetting, ConfigChange, ConfigResource, ConfigSource};
+use synod_client::admin::{Admin, BrokerSetting, ConfigChange, ConfigResource, ConfigSource};
 use synod_wire::security::Escaped;
 
 use crate::access::admin_args::AdminArgs;

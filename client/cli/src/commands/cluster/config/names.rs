@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use synod_client_core::admin::BrokerSetting;
+use synod_client::admin::BrokerSetting;
 
 /// Dynamic settings that brokers describe only while they are set.
 const THROTTLES: [&str; 3] = [

@@ -10,8 +10,8 @@ use std::io::{self, Read};
 use file::WantedTopic;
 use plan::{Action, Step, omitted_retention};
 use serde::Serialize;
-use synod_client_core::Error;
-use synod_client_core::admin::{Admin, ConfigResource};
+use synod_client::Error;
+use synod_client::admin::{Admin, ConfigResource};
 use synod_security::encoding::text_of_file;
 
 use super::args::ApplyArgs;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::Serialize;
-use synod_client_core::admin::{ConfigChange, ConfigEntry, ConfigSource, NewTopic};
-use synod_client_core::cluster::Topic;
+use synod_client::admin::{ConfigChange, ConfigEntry, ConfigSource, NewTopic};
+use synod_client::cluster::Topic;
 use synod_wire::protection::{can_lose_records, is_protection, survives_omission};
 
 use super::file::WantedTopic;
@@ -240,7 +240,7 @@ impl fmt::Display for Step {
 
 #[cfg(test)]
 mod tests {
-    use synod_client_core::cluster::Partition;
+    use synod_client::cluster::Partition;
     use synod_wire::{ErrorCode, Uuid};
 
     use super::*;

@@ -292,7 +292,7 @@ fn value_encoding_round_trips_and_rejects_other_text() {
     assert_eq!(Value::from_bytes(&[0xff, b' ']), None);
 }
 
-/// `cargo test --release -p synod-client-core --lib -- --ignored --nocapture a_million`
+/// `cargo test --release -p synod-client --lib -- --ignored --nocapture a_million`
 #[test]
 #[ignore = "manual: a measurement"]
 fn a_million_operations() {
