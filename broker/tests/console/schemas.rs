@@ -16,7 +16,7 @@ use crate::security::site::Site;
 use crate::support::broker::Broker;
 use crate::support::cli::{json, refused, run};
 
-const SAMPLES: &str = include_str!("../../../client/schemas/src/samples.json");
+const SAMPLES: &str = include_str!("../../../client/shared/schemas/src/samples.json");
 
 /// The response of a registry in which schema 1 is Avro, 2 is Protobuf and 3 is JSON Schema.
 fn respond(path: &str) -> Option<Value> {

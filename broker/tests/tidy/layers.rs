@@ -32,15 +32,18 @@ fn packages_depend_downwards_only() {
             &["synod-broker", "synod-cli*", "synod-paxos", "synod-wire", "tokio", "tokio-util"],
         ),
         (
-            "client/wire",
+            "client/shared/wire",
             &["synod-broker", "synod-cli*", "synod-log", "synod-paxos", "tokio", "tokio-util"],
         ),
-        ("client/security", &["synod-broker", "synod-cli*", "synod-log", "synod-node", "tokio*"]),
-        ("client/schemas", &["synod-*", "tokio*", "hyper*"]),
-        ("client/etcd", &["synod-*", "tokio*", "hyper*"]),
+        (
+            "client/shared/security",
+            &["synod-broker", "synod-cli*", "synod-log", "synod-node", "tokio*"],
+        ),
+        ("client/shared/schemas", &["synod-*", "tokio*", "hyper*"]),
+        ("client/shared/etcd", &["synod-*", "tokio*", "hyper*"]),
         ("client", brokers),
         ("client/cli", brokers),
-        ("client/console", &["synod-broker", "synod-log", "synod-node", "synod-server"]),
+        ("broker/console", &["synod-broker", "synod-log", "synod-node", "synod-server"]),
         ("benches", &["synod-paxos"]),
     ] {
         let text = fs::read_to_string(root().join(package).join("Cargo.toml")).expect("a manifest");
