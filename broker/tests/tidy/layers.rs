@@ -13,11 +13,11 @@ fn packages_depend_downwards_only() {
     for (package, forbidden) in [
         ("broker/paxos", &["*"][..]),
         ("broker/node", with_io),
-        ("broker/node/cluster", with_io),
-        ("broker/node/groups", with_io),
-        ("broker/node/kv", with_io),
-        ("broker/node/queues", with_io),
-        ("broker/node/replica", with_io),
+        ("broker/cluster", with_io),
+        ("broker/groups", with_io),
+        ("broker/kv", with_io),
+        ("broker/queues", with_io),
+        ("broker/replica", with_io),
         ("broker/mirror", &["synod-broker", "synod-cli*", "synod-server", "tokio*", "getrandom"]),
         ("broker/archive", &["synod-broker", "synod-cli*", "synod-server", "hyper*", "getrandom"]),
         ("broker/registry", &["synod-broker", "synod-cli*", "synod-server", "tokio*", "getrandom"]),
@@ -82,7 +82,7 @@ const MODULES: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "broker/node/cluster/src/",
+        "broker/cluster/src/",
         &[
             "limits planted reply text",
             "config security state_log",
@@ -92,7 +92,7 @@ const MODULES: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "broker/node/replica/src/",
+        "broker/replica/src/",
         &[
             "compaction messages topic_metrics write_policy",
             "device memory",
@@ -104,8 +104,8 @@ const MODULES: &[(&str, &[&str])] = &[
             "shard testing",
         ],
     ),
-    ("broker/node/groups/src/", &["groups", "transactions"]),
-    ("broker/node/queues/src/", &["deduplication queues schedule"]),
+    ("broker/groups/src/", &["groups", "transactions"]),
+    ("broker/queues/src/", &["deduplication queues schedule"]),
     (
         "broker/archive/src/",
         &[
