@@ -1,6 +1,6 @@
 //! Log events on stderr and in the audit log, as lines of text or JSON objects.
 //!
-//! Text from a client enters an event only through [`shown`](synod_node::text::shown), which
+//! Text from a client enters an event only through [`shown`](synod_cluster::text::shown), which
 //! escapes and truncates it.
 
 use std::fs::OpenOptions;

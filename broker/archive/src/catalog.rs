@@ -1,9 +1,9 @@
 //! The backups in the store: those of this cluster, and those of others with the same prefix.
 
-use synod_node::config::StoreAccess;
-use synod_node::controller::archive::ArchiveRequest;
-use synod_node::metadata::CLAIMS_LEVEL;
-use synod_node::metadata::archive::{Backup, Task};
+use synod_cluster::config::StoreAccess;
+use synod_cluster::controller::archive::ArchiveRequest;
+use synod_cluster::metadata::CLAIMS_LEVEL;
+use synod_cluster::metadata::archive::{Backup, Task};
 use synod_wire::backup::BackupInfo;
 
 use crate::context::Archive;

@@ -1,11 +1,11 @@
 //! The commands of operators, which any broker serves.
 
 use serde_json::{Value, json};
-use synod_node::config::StoreAccess;
-use synod_node::controller::archive::ArchiveRequest;
-use synod_node::metadata::archive::Task;
-use synod_node::metadata::{CLAIMS_LEVEL, TopicId};
-use synod_node::text::shown;
+use synod_cluster::config::StoreAccess;
+use synod_cluster::controller::archive::ArchiveRequest;
+use synod_cluster::metadata::archive::Task;
+use synod_cluster::metadata::{CLAIMS_LEVEL, TopicId};
+use synod_cluster::text::shown;
 use synod_wire::backup::{BackupCommand, CleanupReport};
 
 use crate::catalog::vanished_backup;

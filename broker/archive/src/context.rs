@@ -8,16 +8,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{Either, LocalBoxFuture, Shared, select};
+use synod_cluster::config::Config;
+use synod_cluster::controller::archive::ArchiveRequest;
+use synod_cluster::controller::{Answer, Ask};
+use synod_cluster::kafka_config::{ConfigView, StaticConfigs};
+use synod_cluster::metadata::MetadataImage;
+use synod_cluster::metadata::archive::Extent;
+use synod_cluster::reply::Reply;
+use synod_cluster::state_log::Now;
 use synod_log::PartitionKey;
-use synod_node::calls::Calls;
-use synod_node::config::Config;
-use synod_node::controller::archive::ArchiveRequest;
-use synod_node::controller::{Answer, Ask};
-use synod_node::kafka_config::{ConfigView, StaticConfigs};
-use synod_node::metadata::MetadataImage;
-use synod_node::metadata::archive::Extent;
-use synod_node::reply::Reply;
-use synod_node::state_log::Now;
+use synod_replica::calls::Calls;
 use synod_wire::backup::{CleanupReport, CleanupRequest};
 use tokio::sync::{Mutex, mpsc, oneshot};
 

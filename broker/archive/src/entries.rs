@@ -1,8 +1,8 @@
 //! The entries and the contents of backups, as far as the store alone describes them.
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use synod_node::metadata::archive::Backup;
-use synod_node::text::shown;
+use synod_cluster::metadata::archive::Backup;
+use synod_cluster::text::shown;
 use synod_wire::backup::BackupInfo;
 
 use crate::fault::{Fault, Result, corrupt, split_corrupt};

@@ -6,10 +6,10 @@
 //!
 //! A listing that lacks the greatest token only delays this until the next check.
 
-use synod_node::config::StoreAccess;
-use synod_node::controller::archive::{ArchiveRequest, FenceChange};
-use synod_node::metadata::DEFAULTS_LEVEL;
-use synod_node::metadata::archive::{Conflict, Fence, FenceListing};
+use synod_cluster::config::StoreAccess;
+use synod_cluster::controller::archive::{ArchiveRequest, FenceChange};
+use synod_cluster::metadata::DEFAULTS_LEVEL;
+use synod_cluster::metadata::archive::{Conflict, Fence, FenceListing};
 
 use crate::context::Archive;
 use crate::fault::{Fault, Result};

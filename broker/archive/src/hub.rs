@@ -4,9 +4,9 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use serde_json::Value;
-use synod_node::calls::Route;
-use synod_node::metadata::archive::Extent;
-use synod_node::reply::Reply;
+use synod_cluster::metadata::archive::Extent;
+use synod_cluster::reply::Reply;
+use synod_replica::calls::Route;
 use synod_wire::backup::BackupCommand;
 use tokio::sync::mpsc::UnboundedSender;
 

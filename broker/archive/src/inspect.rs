@@ -1,7 +1,7 @@
 //! The commands that need only the store, for when its cluster is lost.
 
 use serde_json::{Value, json};
-use synod_node::config::StoreAccess;
+use synod_cluster::config::StoreAccess;
 use synod_wire::backup::BackupCommand;
 
 use crate::fault::{Fault, Result};

@@ -1,8 +1,8 @@
 //! Backups, restores and tiered storage. `docs/internals/object-store.md` explains the design.
 //!
 //! Each broker runs one future, [`run`]. It needs no runtime: timers, disk reads and requests to
-//! other brokers go through [`Calls`](synod_node::calls::Calls), and objects through a [`Store`].
-//! So the simulator runs the same code as the server.
+//! other brokers go through [`Calls`](synod_replica::calls::Calls), and objects through a
+//! [`Store`]. So the simulator runs the same code as the server.
 //!
 //! | module | content |
 //! |---|---|

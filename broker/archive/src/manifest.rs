@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use futures_util::StreamExt;
 use futures_util::stream::{self, LocalBoxStream};
-use synod_node::metadata::archive::Extent;
+use synod_cluster::metadata::archive::Extent;
 use tokio::sync::SemaphorePermit;
 
 use crate::fault::{Result, corrupt};

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use serde::de::DeserializeOwned;
-use synod_node::config::StoreAccess;
-use synod_node::metadata::archive::{Extent, ObjectRef};
-use synod_node::state_log::Now;
+use synod_cluster::config::StoreAccess;
+use synod_cluster::metadata::archive::{Extent, ObjectRef};
+use synod_cluster::state_log::Now;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::fault::{Fault, Result, corrupt, unavailable};

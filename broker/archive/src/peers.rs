@@ -6,12 +6,12 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use synod_node::calls::{PauseId, Target};
-use synod_node::config::StoreAccess;
-use synod_node::controller::archive::ArchiveRequest;
-use synod_node::metadata::archive::ObjectRef;
-use synod_node::metadata::{BrokerId, TopicId};
-use synod_node::partition::Position;
+use synod_cluster::config::StoreAccess;
+use synod_cluster::controller::archive::ArchiveRequest;
+use synod_cluster::metadata::archive::ObjectRef;
+use synod_cluster::metadata::{BrokerId, TopicId};
+use synod_replica::calls::{PauseId, Target};
+use synod_replica::partition::Position;
 use synod_wire::backup::CleanupRequest;
 
 use crate::context::{Archive, request};

@@ -1,6 +1,6 @@
 //! Keeps the cluster's fencing token ahead of any copy of its disks, on the controller's broker.
 
-use synod_node::metadata::archive::Conflict;
+use synod_cluster::metadata::archive::Conflict;
 
 use crate::context::Archive;
 use crate::fault::Result;

@@ -1,8 +1,8 @@
 //! Checks in the background that this cluster's backups still exist, and reads the scheduled ones.
 //! Backups share their objects, so without this one lost object could spoil them all unnoticed.
 
-use synod_node::metadata::CLAIMS_LEVEL;
-use synod_node::metadata::archive::{Backup, Catalog};
+use synod_cluster::metadata::CLAIMS_LEVEL;
+use synod_cluster::metadata::archive::{Backup, Catalog};
 use synod_wire::backup::BackupInfo;
 
 use crate::catalog::vanished_backup;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::future::{LocalBoxFuture, join, join5};
 use futures_util::{StreamExt, stream};
 use serde::Serialize;
-use synod_node::metadata::archive::Extent;
+use synod_cluster::metadata::archive::Extent;
 use tokio::sync::mpsc;
 
 use crate::cache::{Cache, Downloaded};

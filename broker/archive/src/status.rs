@@ -1,10 +1,10 @@
 //! What a broker knows about backups and tiered topics without a request to the store.
 
-use synod_node::config::Config;
-use synod_node::kafka_config::{ConfigView, StaticConfigs};
-use synod_node::metadata::image::ConfigMap;
-use synod_node::metadata::{BrokerId, MetadataImage, TopicImage};
-use synod_node::text::shown;
+use synod_cluster::config::Config;
+use synod_cluster::kafka_config::{ConfigView, StaticConfigs};
+use synod_cluster::metadata::image::ConfigMap;
+use synod_cluster::metadata::{BrokerId, MetadataImage, TopicImage};
+use synod_cluster::text::shown;
 use synod_wire::backup::{ArchiveStatus, BackupInfo, JobStatus};
 
 use crate::context::millis;

@@ -7,11 +7,11 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, ok};
+use synod_cluster::config::StoreAccess;
+use synod_cluster::metadata::TopicId;
+use synod_cluster::metadata::archive::{Extent, ObjectRef};
+use synod_cluster::state_log::Now;
 use synod_log::Batch;
-use synod_node::config::StoreAccess;
-use synod_node::metadata::TopicId;
-use synod_node::metadata::archive::{Extent, ObjectRef};
-use synod_node::state_log::Now;
 use synod_wire::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
 
 use crate::fault::Result;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::StreamExt;
 use futures_util::future::try_join_all;
-use synod_node::metadata::archive::{Backup, Extent};
+use synod_cluster::metadata::archive::{Backup, Extent};
 use synod_wire::backup::{Verified, VerifyPosition};
 
 use crate::fault::{Result, corrupt, split_corrupt};

@@ -1,6 +1,6 @@
 //! The coordinators of consumer groups and transactions.
 //!
-//! A part of `synod-node`, which describes and re-exports these modules.
+//! It has no IO, no clock and no thread, so the server and the simulator both drive it.
 
 #![allow(missing_docs, reason = "an internal package: what names and types say is not repeated")]
 

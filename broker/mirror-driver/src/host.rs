@@ -4,16 +4,16 @@ use std::cell::Cell;
 use std::path::Path;
 use std::sync::Arc;
 
+use synod_cluster::config::AclConfig;
+use synod_cluster::controller::mirrors::MirrorRequest;
+use synod_cluster::controller::request::Outcomes;
+use synod_cluster::controller::{Answer, Ask};
+use synod_cluster::kafka_config::ConfigView;
+use synod_cluster::metadata::{AdminError, BrokerId, MetadataImage};
+use synod_cluster::reply::Reply;
+use synod_cluster::state_log::NotDone;
 use synod_mirror::{Hub, Status};
-use synod_node::calls::{Call, CallError};
-use synod_node::config::AclConfig;
-use synod_node::controller::mirrors::MirrorRequest;
-use synod_node::controller::request::Outcomes;
-use synod_node::controller::{Answer, Ask};
-use synod_node::kafka_config::ConfigView;
-use synod_node::metadata::{AdminError, BrokerId, MetadataImage};
-use synod_node::reply::Reply;
-use synod_node::state_log::NotDone;
+use synod_replica::calls::{Call, CallError};
 use synod_server::MirrorHost;
 use tokio::sync::{Notify, Semaphore, oneshot};
 

@@ -20,10 +20,10 @@ use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use synod_cluster::metadata::AdminError;
+use synod_cluster::metadata::mirror::Mirror;
+use synod_cluster::reply::Reply;
 use synod_mirror::{Operator, Place, Read, Source};
-use synod_node::metadata::AdminError;
-use synod_node::metadata::mirror::Mirror;
-use synod_node::reply::Reply;
 use synod_server::MirrorHost;
 use synod_wire::mirror::MirrorOperation;
 use tokio::sync::mpsc;

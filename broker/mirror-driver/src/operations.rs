@@ -3,8 +3,8 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use synod_node::controller::mirrors::MirrorRequest;
-use synod_node::metadata::{AdminError, AdminErrorKind, JOB_LEVEL};
+use synod_cluster::controller::mirrors::MirrorRequest;
+use synod_cluster::metadata::{AdminError, AdminErrorKind, JOB_LEVEL};
 use synod_server::random_topic_id;
 use synod_wire::mirror::{MirrorOperation, MirrorSettings, split_patterns};
 

@@ -1,8 +1,8 @@
 //! Converts data fetched from a source into batches that can be appended to the local log.
 
 use bytes::Bytes;
+use synod_cluster::limits::DECOMPRESSED_SIZE;
 use synod_log::batch::{Batch, BatchError, BatchHeader, Marker};
-use synod_node::limits::DECOMPRESSED_SIZE;
 use synod_wire::batch::{self as records, RecordIter};
 
 use crate::Fault;

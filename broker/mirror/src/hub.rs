@@ -5,13 +5,13 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use synod_cluster::controller::Ask;
+use synod_cluster::controller::mirrors::MirrorRequest;
+use synod_cluster::controller::request::LedPartition;
+use synod_cluster::metadata::mirror::MirroredPartition;
+use synod_cluster::reply::Reply;
 use synod_log::key::PartitionKey;
-use synod_node::calls::{Calls, Route, Target};
-use synod_node::controller::Ask;
-use synod_node::controller::mirrors::MirrorRequest;
-use synod_node::controller::request::LedPartition;
-use synod_node::metadata::mirror::MirroredPartition;
-use synod_node::reply::Reply;
+use synod_replica::calls::{Calls, Route, Target};
 use synod_wire::mirror::MirroredPartitionStatus;
 
 use crate::{Operator, Source};

@@ -1,7 +1,7 @@
 //! How far a partition is behind its source, and how fast that changes.
 
-use synod_node::partition::PartitionView;
-use synod_node::state_log::Now;
+use synod_cluster::state_log::Now;
+use synod_replica::partition::PartitionView;
 use synod_wire::mirror::MirrorLag;
 
 /// Rates are averages over this time.

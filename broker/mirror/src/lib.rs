@@ -1,5 +1,5 @@
-//! Copies partitions of another cluster with their offsets. Like `synod-node`, this package has no
-//! IO and reads no clock: the program supplies a [`Source`], and the simulator a model of one.
+//! Copies partitions of another cluster with their offsets. Like `synod-replica`, this package has
+//! no IO and reads no clock: the program supplies a [`Source`], and the simulator a model of one.
 //!
 //! | module | owns |
 //! |---|---|

@@ -4,11 +4,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use synod_cluster::metadata::mirror::Mirror;
+use synod_cluster::metadata::{AdminError, TopicId};
+use synod_cluster::reply::Reply;
 use synod_log::batch::Batch;
-use synod_node::metadata::mirror::Mirror;
-use synod_node::metadata::{AdminError, TopicId};
-use synod_node::partition::MemoryShare;
-use synod_node::reply::Reply;
+use synod_replica::partition::MemoryShare;
 use synod_wire::mirror::MirrorOperation;
 
 /// Reads from the sources of all mirrors. It never blocks.

@@ -1,7 +1,7 @@
 //! The status of whole mirrors, from the metadata and from what brokers report.
 
-use synod_node::metadata::mirror::{Mirror, MirroredTopic, SourceWatch};
-use synod_node::metadata::{MetadataImage, TopicImage};
+use synod_cluster::metadata::mirror::{Mirror, MirroredTopic, SourceWatch};
+use synod_cluster::metadata::{MetadataImage, TopicImage};
 use synod_wire::mirror::{
     MirrorLag, MirrorState, MirrorStatus, MirroredPartitionStatus, MirroredTopicStatus,
 };

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use futures_channel::oneshot;
+use synod_cluster::controller;
+use synod_cluster::metadata::{AdminErrorKind, SCHEMA_LEVEL, SCHEMAS_TOPIC};
+use synod_cluster::reply::Reply;
+use synod_cluster::state_log::NotDone;
 use synod_log::key::PartitionKey;
-use synod_node::calls::{Call, CallError, Calls, Target};
-use synod_node::controller;
-use synod_node::metadata::{AdminErrorKind, SCHEMA_LEVEL, SCHEMAS_TOPIC};
-use synod_node::reply::Reply;
-use synod_node::state_log::NotDone;
+use synod_replica::calls::{Call, CallError, Calls, Target};
 use synod_schemas::api::ApiError;
 use synod_schemas::{Guid, Schema, SchemaKey};
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use synod_node::text::shown;
+use synod_cluster::text::shown;
 use synod_schemas::SchemaKey;
 use synod_schemas::api::ApiError;
 

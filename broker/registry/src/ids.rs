@@ -5,7 +5,7 @@
 //! not the one in which the last id was chosen, the next id skips far ahead.
 
 use serde::{Deserialize, Serialize};
-use synod_node::metadata::MetadataImage;
+use synod_cluster::metadata::MetadataImage;
 
 use crate::store::Store;
 

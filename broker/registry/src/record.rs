@@ -15,7 +15,7 @@ use std::sync::Arc;
 use bytes::Buf;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use synod_node::state_log::{EncodedRecord, StateError};
+use synod_cluster::state_log::{EncodedRecord, StateError};
 use synod_schemas::api::{Config, Mode};
 
 use crate::content::Entry;

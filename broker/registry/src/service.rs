@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwapOption;
 use serde::{Deserialize, Serialize};
+use synod_cluster::metadata::{MetadataImage, SCHEMAS_TOPIC};
+use synod_cluster::planted::{PlantedBug, is_planted};
+use synod_cluster::reply::Reply;
+use synod_cluster::state_log::{self, NotDone, Now, Service, StateLog, Unserved};
 use synod_log::key::PartitionKey;
-use synod_node::calls::{Call, Calls, Route};
-use synod_node::host::{Kind, TopicService};
-use synod_node::memory::{Budget, Charge};
-use synod_node::metadata::{MetadataImage, SCHEMAS_TOPIC};
-use synod_node::planted::{PlantedBug, is_planted};
-use synod_node::reply::Reply;
-use synod_node::state_log::{self, NotDone, Now, Service, StateLog, Unserved};
+use synod_replica::calls::{Call, Calls, Route};
+use synod_replica::host::{Kind, TopicService};
+use synod_replica::memory::{Budget, Charge};
 
 use crate::edit::{Circumstances, Edit, Outcome};
 use crate::errors::Result;

@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use synod_node::state_log::{EncodedRecord, StateError, StateMachine};
-use synod_node::text::shown;
+use synod_cluster::state_log::{EncodedRecord, StateError, StateMachine};
+use synod_cluster::text::shown;
 use synod_schemas::api::{Config, Mode, Reference};
 use synod_schemas::limits::{REFERENCE_COUNT, TOTAL_SIZE};
 use synod_schemas::{Guid, SchemaKey};

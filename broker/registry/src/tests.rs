@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use synod_node::config::{ByteSize, MemoryConfig};
-use synod_node::memory::Budgets;
-use synod_node::state_log::{EncodedRecord, StateMachine};
+use synod_cluster::config::{ByteSize, MemoryConfig};
+use synod_cluster::state_log::{EncodedRecord, StateMachine};
+use synod_replica::memory::Budgets;
 use synod_schemas::api::{Compatibility, Config, Imported, Mode, Reference};
 use synod_schemas::{Format, SchemaKey};
 

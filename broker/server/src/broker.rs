@@ -6,27 +6,26 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use synod_cluster::config::Config;
+use synod_cluster::controller::awaits_vote;
+use synod_cluster::kafka_config::{ConfigView, StaticConfigs, TopicConfig, address_limits};
+use synod_cluster::metadata::{
+    BrokerId, IncarnationId, Membership, MetadataImage, TopicId, TopicImage,
+};
+use synod_cluster::security::Quota;
+use synod_groups::groups::{GroupCounters, Overviews};
+use synod_kv::Forwarder;
 use synod_log::ProducerState;
 use synod_log::key::PartitionKey;
 use synod_mirror::Hub;
-use synod_node::calls::{Calls, CallsParts};
-use synod_node::config::Config;
-use synod_node::controller::awaits_vote;
-use synod_node::directory::Directory;
-use synod_node::groups::{GroupCounters, Overviews};
-use synod_node::kafka_config::{ConfigView, StaticConfigs, TopicConfig, address_limits};
-use synod_node::kv::Forwarder;
-use synod_node::memory::Budgets;
-use synod_node::metadata::{
-    BrokerId, IncarnationId, Membership, MetadataImage, TopicId, TopicImage,
-};
-use synod_node::metadata_quorum::METADATA_KEY;
-use synod_node::partition::{ReplicaFault, ReplicaFaults, ReplicaStatus};
-use synod_node::routes::routes;
-use synod_node::security::Quota;
-use synod_node::shard::{ShardRequest, shard_of};
 use synod_paxos::NodeId;
 use synod_registry::Validator;
+use synod_replica::calls::{Calls, CallsParts};
+use synod_replica::directory::Directory;
+use synod_replica::memory::Budgets;
+use synod_replica::metadata_quorum::METADATA_KEY;
+use synod_replica::partition::{ReplicaFault, ReplicaFaults, ReplicaStatus};
+use synod_replica::shard::{ShardRequest, shard_of};
 use synod_wire::health::{MajorityLost, MetadataFault};
 use tokio::sync::watch;
 
@@ -53,6 +52,7 @@ use crate::peers::transport::PeerTransport;
 use crate::peers::{Contacts, ControlLinks, PresenceReader};
 use crate::recent_workers::RecentWorkers;
 use crate::redirects::Redirects;
+use crate::routes::routes;
 use crate::security::throttles::Throttles;
 use crate::share_sessions::ShareSessions;
 use crate::timeline::Timeline;

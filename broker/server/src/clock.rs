@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
 use std::sync::{LazyLock, Mutex, OnceLock, PoisonError};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use synod_node::clock::{Clock, DRIFT_MS, PeerClocks};
-use synod_node::state_log::Now;
+use synod_cluster::clock::{Clock, DRIFT_MS, PeerClocks};
+use synod_cluster::state_log::Now;
 
 /// From when monotonic time counts. Shards share budgets, so they share the clock.
 pub(crate) static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);

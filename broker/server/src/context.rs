@@ -8,11 +8,11 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use synod_node::config::Config;
-use synod_node::directory::Directory;
-use synod_node::kafka_config::ConfigView;
-use synod_node::metadata::MetadataImage;
-use synod_node::text::shown;
+use synod_cluster::config::Config;
+use synod_cluster::kafka_config::ConfigView;
+use synod_cluster::metadata::MetadataImage;
+use synod_cluster::text::shown;
+use synod_replica::directory::Directory;
 use synod_wire::{ApiKey, RequestHeader, Str};
 use tokio::time::Instant;
 

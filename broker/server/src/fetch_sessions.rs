@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use synod_node::metadata::{MetadataImage, TopicId, TopicImage};
-use synod_node::partition::PartitionView;
+use synod_cluster::metadata::{MetadataImage, TopicId, TopicImage};
+use synod_replica::partition::PartitionView;
 use synod_wire::{Str, Uuid};
 
 /// A session that was not used for this long may be evicted for a new one (Kafka's default).

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use synod_cluster::metadata::{BrokerId, MetadataImage};
 use synod_etcd::Error;
-use synod_node::kv::forward::{LARGE_SIZE, REQUEST_TIMEOUT_MS};
-use synod_node::kv::{Answer, Ask, KV_TOPIC};
-use synod_node::metadata::{BrokerId, MetadataImage};
+use synod_kv::forward::{LARGE_SIZE, REQUEST_TIMEOUT_MS};
+use synod_kv::{Answer, Ask, KV_TOPIC};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::broker::Broker;

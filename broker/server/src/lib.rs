@@ -1,5 +1,5 @@
 //! The Synod broker as a library: adds sockets, threads, the Kafka API and HTTP to the IO-free
-//! logic of [`synod_node`].
+//! logic of the core packages, such as [`synod_replica`].
 
 // Some items are public only for the simulator, which reaches them through `simulation`.
 #![cfg_attr(feature = "simulator", allow(missing_docs))]
@@ -34,6 +34,7 @@ mod random;
 mod recent_workers;
 mod redirects;
 mod registry;
+mod routes;
 mod run;
 mod security;
 mod share_sessions;

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-pub(crate) use synod_node::limits::*;
+pub(crate) use synod_cluster::limits::*;
 
 /// Bytes of a request that are read before it reserves memory from the global budget.
 ///

@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
-use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
+use synod_cluster::metadata::{BrokerId, MetadataImage, TopicId};
 use synod_wire::ErrorCode;
 
 use crate::health::isr::LiveReports;

@@ -1,8 +1,8 @@
 //! The node identity and cluster membership stored in a data directory.
 
+use synod_cluster::metadata::{BrokerId, Membership};
 use synod_log::identity::{ClusterId, DirectoryId, InitialMembership, Member};
 use synod_log::{ClaimedDir, DataDirError};
-use synod_node::metadata::{BrokerId, Membership};
 
 /// The id under which a directory votes.
 pub fn id_of(claimed: &ClaimedDir) -> BrokerId {

@@ -8,7 +8,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 use std::{mem, panic, thread};
 
-use synod_node::security::AUDIT;
+use synod_cluster::security::AUDIT;
 
 /// Bytes of lines that may wait for one stream. Beyond that, the oldest ones are dropped.
 const QUEUE_SIZE: usize = 4 << 20;

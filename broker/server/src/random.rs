@@ -2,7 +2,7 @@
 
 use std::io;
 
-use synod_node::metadata::TopicId;
+use synod_cluster::metadata::TopicId;
 
 /// One random id from the operating system, for topics, clusters and incarnations.
 ///

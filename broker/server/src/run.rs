@@ -50,19 +50,19 @@ pub use recovery::Recovery;
 pub use repair::{Repair, RepairPlan};
 use shard::{ControlParts, ControlQueues, Duty, EventLoopParts, ShardThread};
 use storage::Storage;
+use synod_cluster::config::Config;
+use synod_cluster::controller::ControllerContext;
+use synod_cluster::controller::request::RegisterBroker;
+use synod_cluster::kafka_config::StaticConfigs;
+use synod_cluster::metadata::record::Endpoint;
+use synod_cluster::metadata::{IncarnationId, LEVEL, MetadataImage, TopicImage};
 use synod_log::data_dir::DataDirError;
 use synod_log::key::PartitionKey;
-use synod_node::config::Config;
-use synod_node::controller::ControllerContext;
-use synod_node::controller::request::RegisterBroker;
-use synod_node::kafka_config::StaticConfigs;
-use synod_node::messages::Incarnation;
-use synod_node::metadata::record::Endpoint;
-use synod_node::metadata::{IncarnationId, LEVEL, MetadataImage, TopicImage};
-use synod_node::metadata_quorum::{GroupParts, KeepMembership, MetadataConfig, Publish};
-use synod_node::partition::ReplicaFault;
-use synod_node::shard::shard_of;
 use synod_paxos::NodeId;
+use synod_replica::messages::Incarnation;
+use synod_replica::metadata_quorum::{GroupParts, KeepMembership, MetadataConfig, Publish};
+use synod_replica::partition::ReplicaFault;
+use synod_replica::shard::shard_of;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::spawn;
 use tokio::sync::{mpsc, watch};
@@ -573,7 +573,7 @@ fn group_parts(
             incarnation_history: starts.incarnation_history(),
             level: LEVEL,
             address: Some(peers.address().to_string()),
-            policy: synod_node::metadata::policy::declarations(config),
+            policy: synod_cluster::metadata::policy::declarations(config),
         },
         starts: starts.clone(),
         new_cluster_id: storage.data_dir.identity().cluster_id.to_string(),

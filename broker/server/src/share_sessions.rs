@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use synod_node::memory::{Budget, Charge};
-use synod_node::text::shown;
+use synod_cluster::text::shown;
+use synod_replica::memory::{Budget, Charge};
 use synod_wire::{ErrorCode, Uuid};
 
 /// The session epoch of a request that opens a session.
@@ -142,8 +142,8 @@ mod tests {
     use std::iter::empty;
     use std::ops::Range;
 
-    use synod_node::config::{ByteSize, MemoryConfig};
-    use synod_node::memory::Budgets;
+    use synod_cluster::config::{ByteSize, MemoryConfig};
+    use synod_replica::memory::Budgets;
 
     use super::*;
 

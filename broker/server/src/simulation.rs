@@ -1,4 +1,4 @@
-//! The parts of the server that the simulator runs, in addition to [`synod_node`].
+//! The parts of the server that the simulator runs.
 
 pub use crate::clients::order::{RequestOrder, Running};
 pub use crate::handles::image::{ImagePublisher, ImageReader};
@@ -6,3 +6,4 @@ pub use crate::memory::admission::{Admission, Permit};
 pub use crate::memory::request_budget::{Budget, BudgetShare};
 pub use crate::node_identity::{id_of, membership_of, record_admission, sole_membership};
 pub use crate::peers::{Introduction, Mismatch, Round, Tunnel};
+pub use crate::routes::routes;

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, PoisonError};
 
 use serde::Serialize;
+use synod_cluster::metadata::cordon::REBALANCING;
+use synod_cluster::metadata::record::ConfigScope;
+use synod_cluster::metadata::{BrokerId, MetadataImage, PartitionImage};
 use synod_log::key::PartitionKey;
-use synod_node::metadata::cordon::REBALANCING;
-use synod_node::metadata::record::ConfigScope;
-use synod_node::metadata::{BrokerId, MetadataImage, PartitionImage};
 
 /// Most events that a broker keeps.
 const EVENTS: usize = 100;

@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
+use synod_cluster::controller::Ask;
+use synod_cluster::controller::request::{Resign, ResignReason};
+use synod_cluster::limits::REPLICA_TICK;
+use synod_cluster::metadata::named;
+use synod_cluster::state_log::set_small_log_size;
 use synod_log::LogError;
 use synod_log::key::PartitionKey;
 use synod_log::random::Random;
-use synod_node::controller::Ask;
-use synod_node::controller::request::{Resign, ResignReason};
-use synod_node::limits::REPLICA_TICK;
-use synod_node::messages::ControlMessage;
-use synod_node::metadata::named;
-use synod_node::metadata_quorum::METADATA_KEY;
-use synod_node::partition::PartitionError;
-use synod_node::state_log::set_small_log_size;
 use synod_paxos::{Ballot, Message, NodeId, Role};
+use synod_replica::messages::ControlMessage;
+use synod_replica::metadata_quorum::METADATA_KEY;
+use synod_replica::partition::PartitionError;
 use synod_server::simulation::{Budget, BudgetShare};
 
 use crate::agenda::{Agenda, MS, Micros, SECOND};

@@ -7,7 +7,7 @@ use crate::config::{show_default, show_effective, show_json};
 use clap::Subcommand;
 use std::process::ExitCode;
 use synod_cli::OtherSettings;
-use synod_node::kafka_config::topic_config_table::TOPIC_KEYS;
+use synod_cluster::kafka_config::topic_config_table::TOPIC_KEYS;
 
 /// What to do with configurations.
 #[derive(Debug, Subcommand)]

@@ -10,8 +10,8 @@ use std::{env, fs};
 use clap::Args;
 use rustls::ClientConfig;
 use synod_client::security::{pem, provider};
+use synod_cluster::config::HostPort;
 use synod_http::Client;
-use synod_node::config::HostPort;
 
 use super::output;
 

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde_json::json;
-use synod_node::metadata::record::LEVEL;
+use synod_cluster::metadata::record::LEVEL;
 
 use super::output;
 

@@ -6,9 +6,9 @@ use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use synod_cli::{plain_setting_value, text_of_toml, toml_error};
-use synod_node::config::Protection;
-use synod_node::kafka_config::group_config_table::group_broker_keys;
-use synod_node::kafka_config::topic_config_table::{TOPIC_KEYS, topic_key};
+use synod_cluster::config::Protection;
+use synod_cluster::kafka_config::group_config_table::group_broker_keys;
+use synod_cluster::kafka_config::topic_config_table::{TOPIC_KEYS, topic_key};
 use toml::de::{DeTable, DeValue};
 
 use super::aliases::KAFKA_KEYS;

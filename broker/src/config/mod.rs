@@ -24,7 +24,7 @@ pub use kafka::{Import, Outcome, Status, describe_kafka_keys};
 pub use layers::{Layers, Loaded, Source};
 pub(crate) use memory::available_memory;
 pub use show::{Description, describe_settings, show_default, show_effective, show_json};
-pub use synod_node::config::*;
+pub use synod_cluster::config::*;
 
 #[cfg(test)]
 mod tests;

@@ -250,7 +250,7 @@ static GENERAL: &[Setting] = &[
     ),
     setting!(
         limits.frame_size,
-        ByteSize(KIB)..=ByteSize(synod_node::limits::FRAME_SIZE_CEILING as u64),
+        ByteSize(KIB)..=ByteSize(synod_cluster::limits::FRAME_SIZE_CEILING as u64),
         "Maximum request size. A client that announces a larger request is disconnected."
     ),
     setting!(

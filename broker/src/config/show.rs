@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use synod_node::metadata::policy::POLICY_KEYS;
+use synod_cluster::metadata::policy::POLICY_KEYS;
 
 use super::aliases::KAFKA_KEYS;
 use super::secrets::redacted;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use synod_client::security::subject;
-use synod_node::config::{RequiredClaims, StoreAccess, WalBypass};
+use synod_cluster::config::{RequiredClaims, StoreAccess, WalBypass};
 use synod_wire::security::{Mechanism, Protocol};
 
 use super::{

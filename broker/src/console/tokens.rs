@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use synod_client::ClientConfig;
 use synod_client::security::Tls;
+use synod_cluster::config::{Config, OAuthConfig};
 use synod_console::{Provider, Tokens};
-use synod_node::config::{Config, OAuthConfig};
 use synod_security::encoding::read_secret;
 use synod_security::keystore;
 

@@ -8,7 +8,7 @@ use synod_client::admin::{Admin, NewTopic};
 use synod_client::cluster::TopicPartition;
 use synod_client::consumer::CommittedOffset;
 use synod_client::{ClientConfig, Cluster};
-use synod_node::groups::{OFFSETS_TOPIC, partition_of};
+use synod_groups::groups::{OFFSETS_TOPIC, partition_of};
 use tokio::runtime::Runtime;
 
 use crate::interop::client::Client;

@@ -47,7 +47,7 @@ fn help_and_version_go_to_stdout_and_nothing_gives_help_on_stderr() {
 #[test]
 fn version_prints_the_commit_the_target_and_the_supported_cluster_versions() {
     let (version, commit) = (env!("CARGO_PKG_VERSION"), env!("BUILD_COMMIT"));
-    let newest = synod_node::metadata::record::LEVEL;
+    let newest = synod_cluster::metadata::record::LEVEL;
     let target = env!("BUILD_TARGET");
     assert!(target.starts_with(std::env::consts::ARCH), "{target}");
     let expected = format!(

@@ -1,12 +1,12 @@
 //! The broker's settings, and those with Kafka's names.
 
 use synod_broker::config::{Description, describe_kafka_keys, describe_settings};
-use synod_node::kafka_config::broker_config_table::BrokerKey;
-use synod_node::kafka_config::config_key::{ConfigKey, Effect, Rule};
-use synod_node::kafka_config::group_config_table::{
+use synod_cluster::kafka_config::broker_config_table::BrokerKey;
+use synod_cluster::kafka_config::config_key::{ConfigKey, Effect, Rule};
+use synod_cluster::kafka_config::group_config_table::{
     BOUNDED, BROKER_ONLY, group_broker_keys, group_keys,
 };
-use synod_node::kafka_config::topic_config_table::{EXTRA_TOPIC_KEYS, TOPIC_KEYS};
+use synod_cluster::kafka_config::topic_config_table::{EXTRA_TOPIC_KEYS, TOPIC_KEYS};
 
 use crate::markdown::{code, codes, prose, table};
 

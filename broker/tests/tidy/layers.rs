@@ -7,12 +7,12 @@ use super::{File, refuse, root, rust_files};
 #[test]
 fn packages_depend_downwards_only() {
     let mut violations = Vec::new();
-    let brokers = &["synod-broker", "synod-log", "synod-node", "synod-paxos", "synod-server"][..];
+    let brokers =
+        &["synod-broker", "synod-log", "synod-cluster", "synod-paxos", "synod-server"][..];
     let with_io =
         &["synod-broker", "synod-cli*", "synod-server", "tokio*", "futures*", "getrandom"];
     for (package, forbidden) in [
         ("broker/paxos", &["*"][..]),
-        ("broker/node", with_io),
         ("broker/cluster", with_io),
         ("broker/groups", with_io),
         ("broker/kv", with_io),
@@ -22,7 +22,7 @@ fn packages_depend_downwards_only() {
         ("broker/archive", &["synod-broker", "synod-cli*", "synod-server", "hyper*", "getrandom"]),
         ("broker/registry", &["synod-broker", "synod-cli*", "synod-server", "tokio*", "getrandom"]),
         ("broker/server", &["synod-broker", "synod-benches", "synod-cli*"]),
-        ("broker/sqs", &["synod-broker", "synod-cli*", "synod-log", "synod-node"]),
+        ("broker/sqs", &["synod-broker", "synod-cli*", "synod-log", "synod-cluster"]),
         ("broker", &["synod-simulator"]),
         ("broker/simulator", &["synod-broker", "synod-cli*", "tokio*", "getrandom"]),
         ("log/system", &["synod-*", "tokio*"]),
@@ -37,13 +37,13 @@ fn packages_depend_downwards_only() {
         ),
         (
             "client/shared/security",
-            &["synod-broker", "synod-cli*", "synod-log", "synod-node", "tokio*"],
+            &["synod-broker", "synod-cli*", "synod-log", "synod-cluster", "tokio*"],
         ),
         ("client/shared/schemas", &["synod-*", "tokio*", "hyper*"]),
         ("client/shared/etcd", &["synod-*", "tokio*", "hyper*"]),
         ("client", brokers),
         ("client/cli", brokers),
-        ("broker/console", &["synod-broker", "synod-log", "synod-node", "synod-server"]),
+        ("broker/console", &["synod-broker", "synod-log", "synod-cluster", "synod-server"]),
         ("benches", &["synod-paxos"]),
     ] {
         let text = fs::read_to_string(root().join(package).join("Cargo.toml")).expect("a manifest");
@@ -125,7 +125,7 @@ const MODULES: &[(&str, &[&str])] = &[
     (
         "broker/server/src/",
         &[
-            "clock output",
+            "clock output routes",
             "connection_slots limits metrics node_identity random timeline",
             "fetch_sessions health memory recent_workers share_sessions",
             "handles metadata_cache net",

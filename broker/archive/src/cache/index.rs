@@ -8,10 +8,10 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use synod_cluster::metadata::archive::{Extent, ObjectRef};
 use synod_log::batch::{HEADER_SIZE, checksum};
 use synod_log::{AbortedTransaction, BatchHeader};
-use synod_node::metadata::archive::{Extent, ObjectRef};
-use synod_node::partition::Seek;
+use synod_replica::partition::Seek;
 
 use crate::fault::{Result, corrupt};
 use crate::format::{EMPTY_HEAD, decode_head, headers};

@@ -15,9 +15,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker, ready};
 
 use bytes::Bytes;
+use synod_cluster::metadata::archive::Extent;
 use synod_log::{PartitionKey, Slice};
-use synod_node::metadata::archive::Extent;
-use synod_node::partition::{RemoteRead, RemoteSlice, RemoteTier, Seek};
+use synod_replica::partition::{RemoteRead, RemoteSlice, RemoteTier, Seek};
 use tokio::sync::mpsc::UnboundedSender;
 
 use self::part::Part;

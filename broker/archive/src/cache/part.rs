@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use synod_node::metadata::archive::Extent;
-use synod_node::partition::Seek;
+use synod_cluster::metadata::archive::Extent;
+use synod_replica::partition::Seek;
 
 use super::index::{Chunk, Index};
 use crate::fault::{Result, corrupt};

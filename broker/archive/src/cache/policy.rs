@@ -3,8 +3,8 @@
 //! A *rate* is the number of bytes that were read from an object and its predecessors. It is halved
 //! in each period.
 
+use synod_cluster::metadata::archive::Extent;
 use synod_log::batch::HEADER_SIZE;
-use synod_node::metadata::archive::Extent;
 
 use super::index::Index;
 use super::pool::{Allowance, STALE_PERIODS};

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::task::{Poll, Waker, ready};
 
 use bytes::Bytes;
-use synod_node::metadata::archive::Extent;
-use synod_node::partition::Seek;
+use synod_cluster::metadata::archive::Extent;
+use synod_replica::partition::Seek;
 use tokio::sync::mpsc::UnboundedSender;
 
 use super::index::{Chunk, Index};

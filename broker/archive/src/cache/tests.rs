@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use synod_cluster::metadata::archive::ObjectRef;
 use synod_log::batch::{HEADER_SIZE, checksum, field};
 use synod_log::{AbortedTransaction, Batch};
-use synod_node::metadata::archive::ObjectRef;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use super::index::Index;

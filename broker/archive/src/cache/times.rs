@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::task::{Poll, ready};
 
+use synod_cluster::metadata::archive::Extent;
 use synod_log::{BatchHeader, PartitionKey};
-use synod_node::metadata::archive::Extent;
-use synod_node::partition::Seek;
+use synod_replica::partition::Seek;
 
 use super::index::Index;
 use super::pool::PAUSE_PERIODS;

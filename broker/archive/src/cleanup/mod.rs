@@ -12,8 +12,8 @@ mod sweep;
 mod uploads;
 
 use pass::Cleaner;
-use synod_node::config::StoreAccess;
-use synod_node::metadata::CLAIMS_LEVEL;
+use synod_cluster::config::StoreAccess;
+use synod_cluster::metadata::CLAIMS_LEVEL;
 use synod_wire::backup::{CleanupReport, CleanupRequest};
 
 use crate::context::{Archive, RequestedCleanup, millis, unless};

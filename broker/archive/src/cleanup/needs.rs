@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
+use synod_cluster::metadata::archive::{Backup, Extent};
+use synod_cluster::metadata::{MetadataImage, TopicId};
+use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_log::PartitionKey;
-use synod_node::metadata::archive::{Backup, Extent};
-use synod_node::metadata::{MetadataImage, TopicId};
-use synod_node::planted::{PlantedBug, is_planted};
 
 use super::ledger::hash;
 use super::uploads::Pointer;

@@ -1,8 +1,8 @@
 //! One pass: it publishes the claims, finds what is needed, sweeps, and stores the ledger.
 
-use synod_node::config::StoreAccess;
-use synod_node::controller::archive::ArchiveRequest;
-use synod_node::metadata::archive::{CleanupState, ObjectRef};
+use synod_cluster::config::StoreAccess;
+use synod_cluster::controller::archive::ArchiveRequest;
+use synod_cluster::metadata::archive::{CleanupState, ObjectRef};
 use synod_wire::backup::{CleanupReport, CleanupRequest};
 
 use super::ledger::{Ledger, Times};

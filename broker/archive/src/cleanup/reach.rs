@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use synod_cluster::metadata::archive::Extent;
 use synod_log::PartitionKey;
-use synod_node::metadata::archive::Extent;
 
 use super::ledger::hash;
 use crate::fault::{Fault, Result};

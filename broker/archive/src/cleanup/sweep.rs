@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
+use synod_cluster::metadata::{MetadataImage, TopicId};
+use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_log::PartitionKey;
-use synod_node::metadata::{MetadataImage, TopicId};
-use synod_node::planted::{PlantedBug, is_planted};
 use synod_wire::backup::{CleanedDirectory, CleanupReport};
 
 use super::ledger::{Candidates, Times};
@@ -75,7 +75,7 @@ impl Sweep<'_> {
             for index in self.indexes(cluster, topic).await? {
                 let key = topic.partition(index);
                 let swept = self.sweep_partition(cluster, key).await;
-                let swept = swept.map_err(|fault| fault.of(synod_node::metadata::named(key)));
+                let swept = swept.map_err(|fault| fault.of(synod_cluster::metadata::named(key)));
                 self.report.problems.extend(split_corrupt(swept)?.err());
             }
         }

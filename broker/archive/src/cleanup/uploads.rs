@@ -1,7 +1,7 @@
 //! Decides without a clock whether an object that nothing refers to may still be decided.
 
 use serde::Serialize;
-use synod_node::metadata::{MetadataImage, TopicId};
+use synod_cluster::metadata::{MetadataImage, TopicId};
 
 use crate::format::names::Upload;
 

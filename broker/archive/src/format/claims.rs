@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use synod_node::metadata::TopicId;
-use synod_node::metadata::archive::Extent;
+use synod_cluster::metadata::TopicId;
+use synod_cluster::metadata::archive::Extent;
 
 /// Adopted clusters, each with the number of its last claims at the adoption, or 0.
 pub(crate) type Adoptions = BTreeMap<String, u64>;

@@ -4,11 +4,11 @@ use std::fmt;
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
-use synod_node::metadata::archive::Extent;
-use synod_node::metadata::image::ConfigMap;
-use synod_node::metadata::{MetadataRecord, TopicId};
-use synod_node::partition::Position;
-use synod_node::text::shown;
+use synod_cluster::metadata::archive::Extent;
+use synod_cluster::metadata::image::ConfigMap;
+use synod_cluster::metadata::{MetadataRecord, TopicId};
+use synod_cluster::text::shown;
+use synod_replica::partition::Position;
 
 use super::AccessKeys;
 use crate::fault::{Fault, Result};

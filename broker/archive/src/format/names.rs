@@ -1,9 +1,9 @@
 //! The names of objects. No name is written with two contents.
 
 use serde::{Deserialize, Serialize};
+use synod_cluster::metadata::TopicId;
+use synod_cluster::metadata::archive::FencingToken;
 use synod_log::PartitionKey;
-use synod_node::metadata::TopicId;
-use synod_node::metadata::archive::FencingToken;
 use synod_wire::Uuid;
 use synod_wire::backup::BackupInfo;
 

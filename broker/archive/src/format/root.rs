@@ -4,7 +4,7 @@
 //! time keeps the bytes that cluster version 9 has for an `Option`. A dated one has a third tag.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use synod_node::metadata::archive::{Extent, ObjectRef};
+use synod_cluster::metadata::archive::{Extent, ObjectRef};
 
 #[derive(Serialize, Deserialize)]
 enum Tagged {

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac::{self, HMAC_SHA256};
 use serde::{Deserialize, Serialize};
-use synod_node::security::{Change, SecurityImage};
+use synod_cluster::security::{Change, SecurityImage};
 
 use crate::fault::{Fault, Result};
 
@@ -102,7 +102,7 @@ fn cipher(key: &hmac::Key) -> Option<LessSafeKey> {
 
 #[cfg(test)]
 mod tests {
-    use synod_node::security::{AccessKey, Secret};
+    use synod_cluster::security::{AccessKey, Secret};
 
     use super::*;
 

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use futures_util::future::try_join;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use synod_cluster::controller::archive::JobStep;
+use synod_cluster::kafka_config::TopicConfig;
+use synod_cluster::metadata::archive::Backup;
+use synod_cluster::metadata::{CLAIMS_LEVEL, TopicId, is_internal};
 use synod_log::PartitionKey;
-use synod_node::controller::archive::JobStep;
-use synod_node::kafka_config::TopicConfig;
-use synod_node::metadata::archive::Backup;
-use synod_node::metadata::{CLAIMS_LEVEL, TopicId, is_internal};
-use synod_node::partition::Position;
+use synod_replica::partition::Position;
 use synod_wire::backup::BackupInfo;
 
 use super::Run;

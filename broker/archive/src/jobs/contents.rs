@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use synod_cluster::kafka_config::ConfigView;
+use synod_cluster::metadata::archive::Archived;
+use synod_cluster::metadata::mirror::{Mirror, MirrorChange};
+use synod_cluster::metadata::record::ConfigScope;
+use synod_cluster::metadata::{MetadataImage, MetadataRecord, TopicId, TopicImage};
+use synod_cluster::security::Change;
 use synod_log::PartitionKey;
-use synod_node::kafka_config::ConfigView;
-use synod_node::metadata::archive::Archived;
-use synod_node::metadata::mirror::{Mirror, MirrorChange};
-use synod_node::metadata::record::ConfigScope;
-use synod_node::metadata::{MetadataImage, MetadataRecord, TopicId, TopicImage};
-use synod_node::partition::Position;
-use synod_node::security::Change;
+use synod_replica::partition::Position;
 
 use crate::format::{AccessKeys, BackupKeys, Contents, Lack, SavedPartition, SavedTopic};
 

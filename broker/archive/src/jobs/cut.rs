@@ -5,10 +5,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::future::try_join_all;
+use synod_cluster::metadata::MetadataImage;
 use synod_log::PartitionKey;
-use synod_node::calls::{Job, PauseId};
-use synod_node::metadata::MetadataImage;
-use synod_node::partition::Position;
+use synod_replica::calls::{Job, PauseId};
+use synod_replica::partition::Position;
 
 use crate::context::{Archive, request};
 use crate::fault::{Result, unavailable};
@@ -54,7 +54,7 @@ pub(super) async fn take(archive: &Archive, round: u32) -> Result<Cut> {
 /// Gives a job to each shard, and collects the responses.
 async fn on_all_shards<T: Send + 'static>(
     archive: &Archive,
-    job: impl Fn(synod_node::reply::Reply<T>) -> Job,
+    job: impl Fn(synod_cluster::reply::Reply<T>) -> Job,
 ) -> Result<Vec<T>> {
     let calls = &archive.calls;
     try_join_all(

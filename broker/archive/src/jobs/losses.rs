@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use futures_util::StreamExt;
-use synod_node::transactions::{Outcome, Phase, TRANSACTIONS_TOPIC};
+use synod_groups::transactions::{Outcome, Phase, TRANSACTIONS_TOPIC};
 
 use super::Run;
 use crate::fault::{Result, split_corrupt};

@@ -11,8 +11,8 @@ mod transfer;
 
 use std::cell::{Cell, RefCell};
 
-use synod_node::controller::archive::{ArchiveRequest, JobStep};
-use synod_node::metadata::archive::{Job, Task};
+use synod_cluster::controller::archive::{ArchiveRequest, JobStep};
+use synod_cluster::metadata::archive::{Job, Task};
 use synod_wire::backup::{JobState, JobStatus};
 
 use crate::context::{Archive, unless};

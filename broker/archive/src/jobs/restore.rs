@@ -1,16 +1,16 @@
 //! Restores a cluster or one topic. Topics stay hidden until all of them have their records.
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use synod_node::config::StoreAccess;
-use synod_node::controller::archive::{JobStep, RestoredTopic};
-use synod_node::metadata::archive::Backup;
-use synod_node::metadata::image::ConfigMap;
-use synod_node::metadata::mirror::MirrorChange;
-use synod_node::metadata::{
+use synod_cluster::config::StoreAccess;
+use synod_cluster::controller::archive::{JobStep, RestoredTopic};
+use synod_cluster::metadata::archive::Backup;
+use synod_cluster::metadata::image::ConfigMap;
+use synod_cluster::metadata::mirror::MirrorChange;
+use synod_cluster::metadata::{
     CLAIMS_LEVEL, InternalTopic, MetadataRecord, TopicId, is_internal, policy,
 };
-use synod_node::security::Change;
-use synod_node::transactions::TRANSACTIONS_TOPIC;
+use synod_cluster::security::Change;
+use synod_groups::transactions::TRANSACTIONS_TOPIC;
 use synod_wire::backup::BackupInfo;
 
 use super::Run;

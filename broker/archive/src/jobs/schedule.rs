@@ -1,8 +1,8 @@
 //! Begins a backup after each `backup.interval`, and deletes those beyond `backup.retention`.
 
-use synod_node::config::StoreAccess;
-use synod_node::controller::archive::ArchiveRequest;
-use synod_node::metadata::archive::{Catalog, Task};
+use synod_cluster::config::StoreAccess;
+use synod_cluster::controller::archive::ArchiveRequest;
+use synod_cluster::metadata::archive::{Catalog, Task};
 use synod_wire::backup::BackupInfo;
 
 use crate::context::{Archive, millis};
@@ -111,7 +111,7 @@ fn expired(catalog: &Catalog, oldest_ms: i64, is_verifying: bool) -> Vec<&Backup
 
 #[cfg(test)]
 mod tests {
-    use synod_node::metadata::archive::Backup;
+    use synod_cluster::metadata::archive::Backup;
 
     use super::*;
 

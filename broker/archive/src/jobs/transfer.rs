@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
+use synod_cluster::metadata::{TopicId, named};
 use synod_log::PartitionKey;
-use synod_node::metadata::{TopicId, named};
 
 use super::Run;
 use crate::fault::{Fault, Result};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use synod_log::{Batch, Marker};
-use synod_node::partition::{Acks, AppendItem, AppendOutcome, AppendReply, AppendRequest};
+use synod_replica::partition::{Acks, AppendItem, AppendOutcome, AppendReply, AppendRequest};
 
 use super::Leader;
 use crate::context::request;

@@ -17,11 +17,11 @@ use futures_util::FutureExt;
 use futures_util::future::Shared;
 pub(crate) use restore::unfinished_transactions;
 pub(crate) use save::Scope;
+use synod_cluster::controller::archive::ArchiveRequest;
+use synod_cluster::metadata::archive::Archived;
+use synod_cluster::metadata::{DEFAULTS_LEVEL, TopicId};
 use synod_log::PartitionKey;
-use synod_node::controller::archive::ArchiveRequest;
-use synod_node::metadata::archive::Archived;
-use synod_node::metadata::{DEFAULTS_LEVEL, TopicId};
-use synod_node::partition::PartitionView;
+use synod_replica::partition::PartitionView;
 pub(crate) use tiering::Tiering;
 
 use crate::context::{Archive, Task, request, unless};

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use synod_node::kafka_config::Tiering;
-use synod_node::metadata::archive::{Archived, Repair};
+use synod_cluster::kafka_config::Tiering;
+use synod_cluster::metadata::archive::{Archived, Repair};
 
 /// The leader's log and settings.
 #[derive(Clone, Debug, Default)]

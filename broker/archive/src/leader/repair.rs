@@ -2,8 +2,8 @@
 //! records, and otherwise a manifest from its data objects.
 
 use futures_util::StreamExt;
-use synod_node::metadata::archive::{Archived, Extent};
-use synod_node::metadata::named;
+use synod_cluster::metadata::archive::{Archived, Extent};
+use synod_cluster::metadata::named;
 
 use super::Leader;
 use super::upload::STEP_PERIODS;
@@ -18,7 +18,7 @@ fn live_root(archived: &Archived) -> Option<Extent> {
 }
 
 impl Leader {
-    /// One step of a [`Repair`](synod_node::metadata::archive::Repair).
+    /// One step of a [`Repair`](synod_cluster::metadata::archive::Repair).
     pub(super) async fn check_objects(&self, mut next: Archived) -> Result {
         let archive = &*self.archive;
         archive.check_store().await?;

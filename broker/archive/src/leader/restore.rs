@@ -5,13 +5,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use futures_util::StreamExt;
+use synod_cluster::metadata::archive::{Archived, Repair};
+use synod_cluster::planted::{PlantedBug, is_planted};
+use synod_cluster::state_log::{EncodedRecord, batches};
+use synod_groups::transactions::{Phase, TRANSACTIONS_TOPIC, Transaction, TransactionRecord};
+use synod_kv::{KV_TOPIC, revision_jump};
 use synod_log::Batch;
-use synod_node::kv::{KV_TOPIC, revision_jump};
-use synod_node::metadata::archive::{Archived, Repair};
-use synod_node::partition::LastDelivery;
-use synod_node::planted::{PlantedBug, is_planted};
-use synod_node::state_log::{EncodedRecord, batches};
-use synod_node::transactions::{Phase, TRANSACTIONS_TOPIC, Transaction, TransactionRecord};
+use synod_replica::partition::LastDelivery;
 use synod_wire::Str;
 use synod_wire::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
 
@@ -182,7 +182,7 @@ pub(crate) async fn unfinished_transactions(
                     TransactionRecord::Unknown => None,
                 };
             }
-            Ok::<_, synod_node::state_log::StateError>(())
+            Ok::<_, synod_cluster::state_log::StateError>(())
         });
         applied.map_err(|error| {
             corrupt(&extent.object.name, format_args!("has an invalid record: {error}"))

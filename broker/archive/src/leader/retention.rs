@@ -1,6 +1,6 @@
 //! Decides which of a partition's oldest objects are dropped.
 
-use synod_node::metadata::archive::{Archived, Extent};
+use synod_cluster::metadata::archive::{Archived, Extent};
 
 use super::Leader;
 use crate::context::millis;

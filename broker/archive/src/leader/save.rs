@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use synod_node::metadata::archive::{Archived, Extent};
-use synod_node::metadata::named;
-use synod_node::partition::Position;
+use synod_cluster::metadata::archive::{Archived, Extent};
+use synod_cluster::metadata::named;
+use synod_replica::partition::Position;
 
 use super::Leader;
 use crate::fault::{Fault, Result};

@@ -6,10 +6,10 @@ use std::rc::Rc;
 
 use futures_util::FutureExt;
 use futures_util::future::Shared;
+use synod_cluster::config::StoreAccess;
+use synod_cluster::metadata::named;
 use synod_log::PartitionKey;
-use synod_node::config::StoreAccess;
-use synod_node::metadata::named;
-use synod_node::partition::PartitionView;
+use synod_replica::partition::PartitionView;
 use tokio::sync::Semaphore;
 
 use super::Leader;

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use synod_cluster::metadata::archive::{Archived, Extent};
+use synod_cluster::metadata::{CLAIMS_LEVEL, DEFAULTS_LEVEL, named};
+use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_log::{Batch, LogView};
-use synod_node::metadata::archive::{Archived, Extent};
-use synod_node::metadata::{CLAIMS_LEVEL, DEFAULTS_LEVEL, named};
-use synod_node::planted::{PlantedBug, is_planted};
 
 use super::Leader;
 use super::plan::{Facts, reconcile};

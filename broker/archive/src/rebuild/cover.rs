@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use synod_node::metadata::archive::Extent;
+use synod_cluster::metadata::archive::Extent;
 
 use crate::format::names::Upload;
 

@@ -11,8 +11,8 @@ use std::ops::Range;
 use bytes::Bytes;
 use cover::{Found, Part, cover};
 use futures_util::{StreamExt, TryStreamExt, stream};
+use synod_cluster::metadata::archive::{Extent, ObjectRef, Uploaders};
 use synod_log::PartitionKey;
-use synod_node::metadata::archive::{Extent, ObjectRef, Uploaders};
 
 use crate::fault::{Result, split_corrupt};
 use crate::format::names::{self, Upload};

@@ -1,9 +1,9 @@
 //! Publishes this cluster's claims.
 
-use synod_node::config::StoreAccess;
-use synod_node::controller::archive::ArchiveRequest;
-use synod_node::metadata::archive::Task;
-use synod_node::metadata::{MetadataImage, TopicId};
+use synod_cluster::config::StoreAccess;
+use synod_cluster::controller::archive::ArchiveRequest;
+use synod_cluster::metadata::archive::Task;
+use synod_cluster::metadata::{MetadataImage, TopicId};
 
 use super::Clusters;
 use crate::context::Archive;

@@ -1,4 +1,4 @@
-use synod_node::metadata::archive::Extent;
+use synod_cluster::metadata::archive::Extent;
 
 use super::*;
 use crate::format::Root;

@@ -7,7 +7,7 @@ use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::prefix::PrefixStore;
 use object_store::{ObjectStore, RetryConfig};
-use synod_node::config::ObjectStoreConfig;
+use synod_cluster::config::ObjectStoreConfig;
 
 use crate::credentials::Credentials;
 use crate::http::Connector;

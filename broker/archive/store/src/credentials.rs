@@ -8,7 +8,7 @@ use std::error::Error;
 use std::io::Read;
 use std::path::Path;
 
-use synod_node::config::ObjectStoreConfig;
+use synod_cluster::config::ObjectStoreConfig;
 
 use crate::backends::split_url;
 

@@ -15,7 +15,7 @@ use object_store::client::{
     HttpRequestBody, HttpResponse, HttpResponseBody, HttpService,
 };
 use rustls::{ClientConfig, RootCertStore};
-use synod_node::config::ObjectStoreConfig;
+use synod_cluster::config::ObjectStoreConfig;
 use synod_security::pem;
 
 use crate::credentials::read_file;

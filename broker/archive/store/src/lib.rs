@@ -15,7 +15,7 @@ use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{Error, ObjectStore, ObjectStoreExt};
 use synod_archive::{Store, StoreResult};
-use synod_node::config::ObjectStoreConfig;
+use synod_cluster::config::ObjectStoreConfig;
 
 use crate::credentials::Credentials;
 use crate::directory::Directory;

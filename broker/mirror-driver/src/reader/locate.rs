@@ -8,8 +8,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use synod_client::cluster::Broker;
 use synod_client::{Connection, Error};
+use synod_cluster::metadata::TopicId;
 use synod_mirror::{Fault, Located};
-use synod_node::metadata::TopicId;
 use synod_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };

@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use synod_cluster::metadata::mirror::Mirror;
+use synod_cluster::reply::Reply;
 use synod_mirror::{Fault, Located, Place, Read};
-use synod_node::metadata::mirror::Mirror;
-use synod_node::reply::Reply;
 use synod_wire::ErrorCode;
 use tokio::sync::mpsc;
 

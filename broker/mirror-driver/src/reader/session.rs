@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_cluster::metadata::TopicId;
+use synod_cluster::reply::Reply;
 use synod_mirror::{Fault, Fetched, parse};
-use synod_node::metadata::TopicId;
-use synod_node::partition::MemoryShare;
-use synod_node::reply::Reply;
+use synod_replica::partition::MemoryShare;
 use synod_wire::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic, PartitionData,
 };

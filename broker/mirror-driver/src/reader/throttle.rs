@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use synod_node::metadata::mirror::Mirror;
+use synod_cluster::metadata::mirror::Mirror;
 use tokio::time::{Instant, sleep_until};
 
 use crate::host::Host;

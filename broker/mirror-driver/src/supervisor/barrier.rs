@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_client::cluster::{Isolation, OffsetSpec, Topic, TopicPartition};
+use synod_cluster::metadata::mirror::SourceWatch;
+use synod_cluster::text::shown;
 use synod_mirror::{Fault, Status};
-use synod_node::metadata::mirror::SourceWatch;
-use synod_node::text::shown;
 use synod_wire::Uuid;
 use synod_wire::mirror::MirrorState;
 use tokio::time::Instant;

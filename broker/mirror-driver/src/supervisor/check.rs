@@ -7,9 +7,9 @@ use std::rc::Rc;
 use futures_util::{StreamExt, stream};
 use synod_client::Error;
 use synod_client::cluster::Topic;
+use synod_cluster::metadata::mirror::Mirror;
+use synod_cluster::text::shown;
 use synod_mirror::{Fault, parse};
-use synod_node::metadata::mirror::Mirror;
-use synod_node::text::shown;
 use synod_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use synod_wire::mirror::MirrorCheck;
 

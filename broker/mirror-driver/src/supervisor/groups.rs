@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::{StreamExt, stream};
 use synod_client::admin::ListedGroup;
 use synod_client::cluster::TopicPartition;
+use synod_cluster::metadata::{JOB_LEVEL, TopicId};
+use synod_groups::groups::partition_state::{CopyState, PartitionState, StateKey};
+use synod_groups::groups::{CopyOffsets, CopyOutcome, SourceOffset};
 use synod_mirror::Status;
-use synod_node::groups::partition_state::{CopyState, PartitionState, StateKey};
-use synod_node::groups::{CopyOffsets, CopyOutcome, SourceOffset};
-use synod_node::metadata::{JOB_LEVEL, TopicId};
 use synod_wire::mirror::MirrorState;
 
 use super::positions::{CONCURRENCY, Position, Positions, is_running, subject};

@@ -19,9 +19,9 @@ use std::time::Duration;
 
 use synod_client::Error;
 use synod_client::cluster::Metadata;
+use synod_cluster::metadata::MetadataImage;
+use synod_cluster::metadata::mirror::Mirror;
 use synod_mirror::{Fault, Findings};
-use synod_node::metadata::MetadataImage;
-use synod_node::metadata::mirror::Mirror;
 use synod_registry::mirror::Follower;
 use synod_wire::ErrorCode;
 use synod_wire::mirror::{MirrorState, MirrorStatus};

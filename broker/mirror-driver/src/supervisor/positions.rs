@@ -7,9 +7,9 @@ use synod_client::Error;
 use synod_client::admin::{Admin, ListedGroup, ShareOffset};
 use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
 use synod_client::consumer::CommittedOffset;
+use synod_cluster::text::shown;
+use synod_groups::groups::partition_state::{PartitionState, SCHEDULE_GROUP};
 use synod_mirror::Fault;
-use synod_node::groups::partition_state::{PartitionState, SCHEDULE_GROUP};
-use synod_node::text::shown;
 use synod_wire::mirror::SourceQuery;
 
 use super::{Notes, Selection};

@@ -1,10 +1,10 @@
 //! Completes promotions, and watches the source afterwards.
 
 use synod_client::cluster::TopicPartition;
-use synod_node::controller::mirrors::{MirrorRequest, SourceEnd};
-use synod_node::metadata::mirror::{Mirror, MirroredTopic, Seal, SourceWatch};
-use synod_node::metadata::{MetadataImage, PartitionImage, TopicId, TopicImage};
-use synod_node::text::shown;
+use synod_cluster::controller::mirrors::{MirrorRequest, SourceEnd};
+use synod_cluster::metadata::mirror::{Mirror, MirroredTopic, Seal, SourceWatch};
+use synod_cluster::metadata::{MetadataImage, PartitionImage, TopicId, TopicImage};
+use synod_cluster::text::shown;
 use synod_wire::mirror::MirrorState;
 
 use super::positions::Promoted;

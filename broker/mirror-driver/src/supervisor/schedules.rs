@@ -1,9 +1,9 @@
 //! The progress of the source's scheduled topics, and the conditions for their promotion.
 
-use synod_node::groups::partition_state::{PartitionState, SCHEDULE_GROUP};
-use synod_node::metadata::MetadataImage;
-use synod_node::metadata::mirror::{Mirror, SourceWatch};
-use synod_node::text::shown;
+use synod_cluster::metadata::MetadataImage;
+use synod_cluster::metadata::mirror::{Mirror, SourceWatch};
+use synod_cluster::text::shown;
+use synod_groups::groups::partition_state::{PartitionState, SCHEDULE_GROUP};
 use synod_wire::mirror::{MirrorState, SourceQuery};
 use synod_wire::schedule::TARGET;
 

@@ -1,7 +1,7 @@
 //! The schemas of a source that has the built-in registry.
 
-use synod_node::metadata::SCHEMA_LEVEL;
-use synod_node::metadata::mirror::Mirror;
+use synod_cluster::metadata::SCHEMA_LEVEL;
+use synod_cluster::metadata::mirror::Mirror;
 use synod_registry::mirror::Follower;
 use synod_registry::{ApiError, Command};
 

@@ -5,11 +5,11 @@ use std::net::IpAddr;
 
 use synod_client::Error;
 use synod_client::admin::{ConfigResource, QuotaEntity};
+use synod_cluster::controller::mirrors::{MirrorRequest, fingerprint};
+use synod_cluster::controller::request::{AlterSecurity, SecurityItem};
+use synod_cluster::security::{AUDIT, Change, Entity, Named, Quota, QuotaKey, Secret};
+use synod_cluster::text::shown;
 use synod_mirror::Fault;
-use synod_node::controller::mirrors::{MirrorRequest, fingerprint};
-use synod_node::controller::request::{AlterSecurity, SecurityItem};
-use synod_node::security::{AUDIT, Change, Entity, Named, Quota, QuotaKey, Secret};
-use synod_node::text::shown;
 use synod_server::random_id;
 use synod_wire::ErrorCode;
 use synod_wire::mirror::{MirrorSettings, MirrorState, SourceQuery};

@@ -2,7 +2,7 @@
 
 use regex_lite::Regex;
 use synod_client::cluster::Topic;
-use synod_node::metadata::is_internal;
+use synod_cluster::metadata::is_internal;
 use synod_server::compile_name_regex;
 use synod_wire::mirror::{MirrorSettings, split_patterns};
 

@@ -5,20 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt, stream};
 use synod_client::cluster::Topic;
-use synod_mirror::Fault;
-use synod_node::controller::Ask;
-use synod_node::controller::mirrors::MirrorRequest;
-use synod_node::controller::queues::{QueueRequest, is_done};
-use synod_node::controller::request::{
+use synod_cluster::controller::Ask;
+use synod_cluster::controller::mirrors::MirrorRequest;
+use synod_cluster::controller::queues::{QueueRequest, is_done};
+use synod_cluster::controller::request::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, ResourceChange,
 };
-use synod_node::groups::partition_state::is_reserved;
-use synod_node::kafka_config::group_config_table::group_key;
-use synod_node::kafka_config::topic_config_table::{FENCE_LOCK, SCHEDULE_PAUSED, topic_key};
-use synod_node::kafka_config::{ConfigView, schema_validation};
-use synod_node::metadata::mirror::Protections;
-use synod_node::metadata::{DEFAULTS_LEVEL, DEFINITION_LEVEL, JOB_LEVEL, TopicImage};
-use synod_node::text::shown;
+use synod_cluster::kafka_config::group_config_table::group_key;
+use synod_cluster::kafka_config::topic_config_table::{FENCE_LOCK, SCHEDULE_PAUSED, topic_key};
+use synod_cluster::kafka_config::{ConfigView, schema_validation};
+use synod_cluster::metadata::mirror::Protections;
+use synod_cluster::metadata::{DEFAULTS_LEVEL, DEFINITION_LEVEL, JOB_LEVEL, TopicImage};
+use synod_cluster::text::shown;
+use synod_groups::groups::partition_state::is_reserved;
+use synod_mirror::Fault;
 use synod_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
 };

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use synod_client::cluster::Topic;
+use synod_cluster::controller::Ask;
+use synod_cluster::controller::mirrors::{MirrorRequest, SourceTopic};
+use synod_cluster::controller::request::{CreatePartitions, MorePartitions, NewTopic};
+use synod_cluster::metadata::{TopicId, TopicImage};
+use synod_cluster::text::shown;
 use synod_mirror::Fault;
-use synod_node::controller::Ask;
-use synod_node::controller::mirrors::{MirrorRequest, SourceTopic};
-use synod_node::controller::request::{CreatePartitions, MorePartitions, NewTopic};
-use synod_node::metadata::{TopicId, TopicImage};
-use synod_node::text::shown;
 use synod_server::random_topic_id;
 use synod_wire::mirror::{MirrorState, MirroredTopicStatus, SourceQuery};
 

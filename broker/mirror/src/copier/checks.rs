@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use synod_node::metadata::mirror::MirroredPartition;
-use synod_node::planted::{PlantedBug, is_planted};
+use synod_cluster::metadata::mirror::MirroredPartition;
+use synod_cluster::planted::{PlantedBug, is_planted};
 
 use crate::{Fault, Located};
 

@@ -6,18 +6,18 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use synod_cluster::controller::request::LedPartition;
+use synod_cluster::metadata::mirror::{MirroredPartition, Seal};
+use synod_cluster::metadata::{JOB_LEVEL, TopicId, TopicImage, named};
+use synod_cluster::planted::{PlantedBug, is_planted};
+use synod_cluster::state_log::Now;
 use synod_log::batch::Batch;
-use synod_node::attached::Context;
-use synod_node::calls::{Caller, Port};
-use synod_node::controller::request::LedPartition;
-use synod_node::metadata::mirror::{MirroredPartition, Seal};
-use synod_node::metadata::{JOB_LEVEL, TopicId, TopicImage, named};
-use synod_node::partition::{
+use synod_replica::attached::Context;
+use synod_replica::calls::{Caller, Port};
+use synod_replica::partition::{
     Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, MemoryShare,
     PartitionView,
 };
-use synod_node::planted::{PlantedBug, is_planted};
-use synod_node::state_log::Now;
 use synod_wire::mirror::{MirrorState, MirroredPartitionStatus};
 
 use super::checks::{check_compaction, check_prefix, check_shared, deleted, divergent_offsets};

@@ -6,11 +6,11 @@ mod predecessor;
 
 use std::sync::Arc;
 
+use synod_cluster::metadata::TopicId;
+use synod_cluster::state_log::Unserved;
 use synod_log::key::PartitionKey;
-use synod_node::attached::{Attached, AttachedKind, Context, Next, NoRequest};
-use synod_node::calls::Port;
-use synod_node::metadata::TopicId;
-use synod_node::state_log::Unserved;
+use synod_replica::attached::{Attached, AttachedKind, Context, Next, NoRequest};
+use synod_replica::calls::Port;
 
 use self::leader::{Leader, Subject};
 use crate::Hub;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use synod_node::calls::Calls;
-use synod_node::metadata::TopicId;
+use synod_cluster::metadata::TopicId;
+use synod_replica::calls::Calls;
 
 use crate::batches::{NO_EPOCH, parse};
 use crate::source::{Fault, Fetched};

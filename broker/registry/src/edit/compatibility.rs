@@ -1,6 +1,6 @@
 //! Compares a new schema with the versions of its subject.
 
-use synod_node::planted::{PlantedBug, is_planted};
+use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_schemas::Schema;
 
 use super::{Against, Draft, Editor, Outcome};

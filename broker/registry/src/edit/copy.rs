@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use synod_node::text::shown;
+use synod_cluster::text::shown;
 use synod_schemas::Guid;
 use synod_schemas::api::{Config, Imported, Registered};
 

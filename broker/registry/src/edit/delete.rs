@@ -1,6 +1,6 @@
 //! Deletes versions: first softly, which leaves their ids resolving, and then permanently.
 
-use synod_node::text::shown;
+use synod_cluster::text::shown;
 
 use super::{Editor, Outcome};
 use crate::content::Entry;

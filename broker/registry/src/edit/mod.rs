@@ -13,9 +13,9 @@ pub(crate) use copy::{Copied, Copy};
 pub(crate) use identity::Fingerprints;
 pub(crate) use register::Draft;
 use serde::{Deserialize, Serialize};
-use synod_node::memory::Budget;
-use synod_node::state_log::StateMachine;
-use synod_node::text::shown;
+use synod_cluster::state_log::StateMachine;
+use synod_cluster::text::shown;
+use synod_replica::memory::Budget;
 use synod_schemas::api::{Config, Imported, Mode};
 
 use crate::content::Entry;

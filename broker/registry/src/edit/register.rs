@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use synod_node::text::shown;
+use synod_cluster::text::shown;
 use synod_schemas::api::{Mode, Reference};
 use synod_schemas::limits::{REFERENCE_COUNT, SCHEMA_SIZE};
 use synod_schemas::{Format, Schema, Style};

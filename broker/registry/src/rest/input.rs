@@ -7,7 +7,7 @@ use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
-use synod_node::text::shown;
+use synod_cluster::text::shown;
 use synod_schemas::api::Reference;
 
 use crate::content::{Content, Dependency, Extras, compact};

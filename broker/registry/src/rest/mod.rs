@@ -8,7 +8,7 @@ mod transfer;
 
 use input::{Parameters, Target, number_of, subject_of};
 use serde::Serialize;
-use synod_node::text::shown;
+use synod_cluster::text::shown;
 use synod_schemas::SchemaKey;
 use synod_schemas::api::ApiError;
 use synod_wire::security::Operation;

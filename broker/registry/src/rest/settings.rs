@@ -1,7 +1,7 @@
 //! The routes under `/config` and `/mode`. The empty subject is the whole registry.
 
 use serde_json::{Map, Value, json as object};
-use synod_node::text::shown;
+use synod_cluster::text::shown;
 use synod_schemas::api::{Config, Mode};
 use synod_wire::security::Operation::{Alter, AlterConfigs, Describe};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::json as object;
-use synod_node::text::shown;
+use synod_cluster::text::shown;
 use synod_schemas::api::Registered;
 use synod_schemas::limits::TOTAL_SIZE;
 use synod_wire::security::Operation::{self, Alter, Delete, Describe, Write};

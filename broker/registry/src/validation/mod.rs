@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use cache::Cache;
 use scan::{Facts, Scan};
-use synod_node::kafka_config::SchemaValidation;
+use synod_cluster::kafka_config::SchemaValidation;
 use synod_schemas::api::ApiError;
 use synod_wire::batch::RecordIter;
 

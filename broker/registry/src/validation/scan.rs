@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use synod_node::kafka_config::{SchemaValidation, SubjectNaming};
-use synod_node::text::shown;
+use synod_cluster::kafka_config::{SchemaValidation, SubjectNaming};
+use synod_cluster::text::shown;
 use synod_schemas::{Format, KEY_HEADER, Schema, SchemaKey, VALUE_HEADER, split_with_header};
 use synod_wire::batch::RecordIter;
 

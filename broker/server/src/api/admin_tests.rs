@@ -10,14 +10,16 @@ mod topics;
 use std::future::Future;
 use std::sync::Arc;
 
+use synod_cluster::config::Config;
+use synod_cluster::controller::{
+    BeginControl, ControllerContext, ControllerRequest, RegisterBroker,
+};
+use synod_cluster::failure_detection::connectivity::Connectivity;
+use synod_cluster::kafka_config::StaticConfigs;
+use synod_cluster::metadata::record::{Endpoint, Listener};
+use synod_cluster::metadata::{BrokerId, IncarnationId, LEVEL, MetadataImage};
+use synod_cluster::state_log::{AppliedState, StateLog};
 use synod_log::identity::IncarnationHistory;
-use synod_node::config::Config;
-use synod_node::controller::{BeginControl, ControllerContext, ControllerRequest, RegisterBroker};
-use synod_node::failure_detection::connectivity::Connectivity;
-use synod_node::kafka_config::StaticConfigs;
-use synod_node::metadata::record::{Endpoint, Listener};
-use synod_node::metadata::{BrokerId, IncarnationId, LEVEL, MetadataImage};
-use synod_node::state_log::{AppliedState, StateLog};
 use synod_wire::{Frame, Message, Reader, Request, RequestHeader, ResponseHeader, Str, Uuid};
 use tokio::sync::{mpsc, watch};
 

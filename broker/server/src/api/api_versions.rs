@@ -1,6 +1,6 @@
 //! ApiVersions (18): the APIs and versions that this broker supports.
 
-use synod_node::metadata::{LEVEL, MetadataImage, QUEUE_LEVEL, TRANSACTION_LEVEL};
+use synod_cluster::metadata::{LEVEL, MetadataImage, QUEUE_LEVEL, TRANSACTION_LEVEL};
 use synod_wire::messages::api_versions::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };

@@ -1,7 +1,7 @@
 //! The lines of the audit log that say who deleted what. They are written with and without ACLs.
 
-use synod_node::controller::request::{ConfigOperation, ConfigResource, ResourceChange};
-use synod_node::metadata::record::ConfigScope;
+use synod_cluster::controller::request::{ConfigOperation, ConfigResource, ResourceChange};
+use synod_cluster::metadata::record::ConfigScope;
 use synod_wire::{ErrorCode, RequestHeader};
 
 use crate::context::Context;

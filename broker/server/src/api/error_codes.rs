@@ -4,9 +4,9 @@ use synod_log::LogError;
 use synod_wire::ErrorCode;
 
 use crate::fetch_sessions::SessionError;
-use synod_node::groups::GroupError;
-use synod_node::metadata::{AdminError, AdminErrorKind};
-use synod_node::partition::DeletionError;
+use synod_cluster::metadata::{AdminError, AdminErrorKind};
+use synod_groups::groups::GroupError;
+use synod_replica::partition::DeletionError;
 
 /// The code of an administrative refusal.
 pub(crate) fn of_admin_error(error: &AdminError) -> ErrorCode {

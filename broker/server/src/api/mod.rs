@@ -41,7 +41,7 @@ use groups::{
 };
 use records::{delete_records, fetch, list_offsets, offset_for_leader_epoch, produce, share};
 use security::{acls, quotas, sasl, users};
-use synod_node::metadata::QUEUE_LEVEL;
+use synod_cluster::metadata::QUEUE_LEVEL;
 use synod_wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsResponse};
 use synod_wire::messages::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
 use synod_wire::security::{Operation, ResourceType};

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use synod_cluster::config::Config;
+use synod_cluster::controller::request::{CreateTopics, NewTopic};
+use synod_cluster::metadata::TopicId;
 use synod_log::batch::Batch;
-use synod_node::config::Config;
-use synod_node::controller::request::{CreateTopics, NewTopic};
-use synod_node::metadata::TopicId;
-use synod_node::partition::Acks;
-use synod_node::partition::lone::{Harness, KEY, plain};
+use synod_replica::partition::Acks;
+use synod_replica::partition::lone::{Harness, KEY, plain};
 use synod_wire::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
 use synod_wire::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 
-use synod_node::metadata::{AdminError, AdminErrorKind};
+use synod_cluster::metadata::{AdminError, AdminErrorKind};
 
 /// Waits up to `timeout_ms` for the controller's response. The operation may still complete after a
 /// timeout, so the error reports an unknown outcome.

@@ -11,7 +11,7 @@
 //! | a read | a read or Fetch | neither changes anything |
 //! | Fetch, JoinGroup, SyncGroup | any | these may be waiting for the later request |
 
-use synod_node::planted::{PlantedBug, is_planted};
+use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_wire::ApiKey;
 use tokio::sync::watch;
 

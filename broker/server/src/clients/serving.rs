@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_node::security::{Entity, QuotaKey};
+use synod_cluster::security::{Entity, QuotaKey};
 use synod_wire::security::Protocol;
 
 use super::connection::Connection;

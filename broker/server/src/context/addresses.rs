@@ -1,8 +1,8 @@
 //! The broker addresses advertised to a client: those with the listener name that it connected to.
 
-use synod_node::config::{HostPort, ListenerConfig};
-use synod_node::metadata::image::BrokerImage;
-use synod_node::metadata::record::Endpoint;
+use synod_cluster::config::{HostPort, ListenerConfig};
+use synod_cluster::metadata::image::BrokerImage;
+use synod_cluster::metadata::record::Endpoint;
 use synod_wire::Str;
 
 use super::Context;

@@ -6,7 +6,7 @@ use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use synod_node::security::{Entity, Quota, QuotaKey};
+use synod_cluster::security::{Entity, Quota, QuotaKey};
 use tokio::time::Instant;
 
 use super::{Context, USER};

@@ -2,10 +2,10 @@
 
 use std::sync::{Arc, PoisonError};
 
-use synod_node::config::LogLevel;
-use synod_node::metadata::MetadataImage;
-use synod_node::security::{Access, Decision};
-use synod_node::text::shown;
+use synod_cluster::config::LogLevel;
+use synod_cluster::metadata::MetadataImage;
+use synod_cluster::security::{Access, Decision};
+use synod_cluster::text::shown;
 use synod_wire::ErrorCode;
 use synod_wire::jobs::JobError;
 use synod_wire::security::{CLUSTER_NAME, Operation, ResourceType};

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::try_join_all;
-use synod_node::kafka_config::ShareSettings;
-use synod_node::metadata::queue::QueueImage;
-use synod_node::metadata::{DEFINITION_LEVEL, MetadataImage, TopicImage};
-use synod_node::queues::FindTime;
+use synod_cluster::kafka_config::ShareSettings;
+use synod_cluster::metadata::queue::QueueImage;
+use synod_cluster::metadata::{DEFINITION_LEVEL, MetadataImage, TopicImage};
+use synod_queues::queues::FindTime;
 use synod_wire::jobs::{JobError, JobFuture, Purged, Queue};
 use synod_wire::queues::QueueChange;
 

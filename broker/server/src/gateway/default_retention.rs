@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use synod_node::metadata::{MetadataImage, named};
-use synod_node::partition::PartitionView;
+use synod_cluster::metadata::{MetadataImage, named};
+use synod_replica::partition::PartitionView;
 use tokio::time::sleep;
 
 use super::holds;

@@ -6,13 +6,13 @@
 //! | a queue, a deleted queue that can be restored, a dead letter | no |
 //! | a schedule, a mirror, a dead letter in flight, a backup, paused retention | yes |
 
+use synod_cluster::kafka_config::topic_config_table::DEAD_LETTERS_ENABLE;
+use synod_cluster::metadata::queue::{DeletedQueue, QueueImage};
+use synod_cluster::metadata::queue_configs::DEAD_LETTER_COPY;
+use synod_cluster::metadata::{MetadataImage, TopicId};
 use synod_log::key::PartitionKey;
-use synod_node::calls::Trim;
-use synod_node::kafka_config::topic_config_table::DEAD_LETTERS_ENABLE;
-use synod_node::metadata::queue::{DeletedQueue, QueueImage};
-use synod_node::metadata::queue_configs::DEAD_LETTER_COPY;
-use synod_node::metadata::{MetadataImage, TopicId};
-use synod_node::partition::PartitionView;
+use synod_replica::calls::Trim;
+use synod_replica::partition::PartitionView;
 use synod_wire::jobs::JobError;
 
 use crate::api::queues::leader::{self, unavailable};
@@ -134,10 +134,10 @@ fn first_unfinished(deleted: &DeletedQueue, key: PartitionKey) -> Option<u64> {
 mod tests {
     use std::sync::Arc;
 
-    use synod_node::metadata::MetadataRecord;
-    use synod_node::metadata::queue::Progress;
-    use synod_node::metadata::queue_configs::DEAD_LETTER_TOPIC;
-    use synod_node::metadata::record::ConfigScope;
+    use synod_cluster::metadata::MetadataRecord;
+    use synod_cluster::metadata::queue::Progress;
+    use synod_cluster::metadata::queue_configs::DEAD_LETTER_TOPIC;
+    use synod_cluster::metadata::record::ConfigScope;
 
     use super::*;
 

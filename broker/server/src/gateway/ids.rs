@@ -5,7 +5,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::{Buf, BufMut};
 use ring::digest::{SHA256, digest};
 use synod_log::key::PartitionKey;
-use synod_node::queues::Receipt;
+use synod_queues::queues::Receipt;
 use synod_wire::Uuid;
 use synod_wire::batch::Record;
 use synod_wire::jobs::JobError;

@@ -23,7 +23,7 @@ pub use admin::{Counts, QueueInfo};
 pub use port::{Client, Request, Service};
 pub use session::Session;
 use session::{Interface, Shared};
-pub use synod_node::metadata::queue::{MoveStatus, MoveTask, QueueImage};
+pub use synod_cluster::metadata::queue::{MoveStatus, MoveTask, QueueImage};
 use synod_wire::jobs::JobsOf;
 
 use crate::broker::Broker;

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use synod_node::controller::queues::{MoveRequest, QueueRequest};
-use synod_node::metadata::queue::{MoveStatus, MoveTask};
+use synod_cluster::controller::queues::{MoveRequest, QueueRequest};
+use synod_cluster::metadata::queue::{MoveStatus, MoveTask};
 use synod_wire::jobs::{
     DEAD_LETTER_PREFIX, Each, Job, JobError, JobFuture, Jobs, NewJob, Outcome, Queue,
     ReceiveOptions, Sent,

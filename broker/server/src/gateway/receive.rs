@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use synod_cluster::limits::DECOMPRESSED_SIZE;
+use synod_cluster::metadata::SQS_LEVEL;
+use synod_cluster::security::QuotaKey;
 use synod_log::key::PartitionKey;
-use synod_node::calls::Target;
-use synod_node::limits::DECOMPRESSED_SIZE;
-use synod_node::metadata::SQS_LEVEL;
-use synod_node::queues::{Acquired, Change, ReceiptKey, Receive, ReceiveRuns, Receiver, Update};
-use synod_node::security::QuotaKey;
+use synod_queues::queues::{Acquired, Change, ReceiptKey, Receive, ReceiveRuns, Receiver, Update};
+use synod_replica::calls::Target;
 use synod_wire::batch::Batches;
 use synod_wire::jobs::{Each, Job, JobError, Outcome, Queue, ReceiptError, ReceiveOptions};
 use tokio::time::{Instant, timeout_at};

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use synod_cluster::controller::queues::QueueRequest;
+use synod_cluster::kafka_config::TopicConfig;
+use synod_cluster::metadata::TopicImage;
+use synod_cluster::security::QuotaKey;
 use synod_log::key::PartitionKey;
-use synod_node::controller::queues::QueueRequest;
-use synod_node::kafka_config::TopicConfig;
-use synod_node::metadata::TopicImage;
-use synod_node::partition::ScheduleHeaders;
-use synod_node::security::QuotaKey;
+use synod_replica::partition::ScheduleHeaders;
 use synod_wire::batch::{Batch, BatchBuilder, Compression, HEADER_SIZE, ProducerStamp};
 use synod_wire::jobs::{
     ADDRESS, DEDUPLICATION_ID, Each, JobError, NewJob, Queue, Sent, delay_topic,

@@ -4,11 +4,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_node::controller::queues::QueueRequest;
-use synod_node::kafka_config::group_config_table::OFFSET_RESET;
-use synod_node::metadata::TopicImage;
-use synod_node::metadata::queue::QueueImage;
-use synod_node::security::QuotaKey;
+use synod_cluster::controller::queues::QueueRequest;
+use synod_cluster::kafka_config::group_config_table::OFFSET_RESET;
+use synod_cluster::metadata::TopicImage;
+use synod_cluster::metadata::queue::QueueImage;
+use synod_cluster::security::QuotaKey;
 use synod_wire::jobs::{
     Each, Job, JobError, JobFuture, Jobs, NewJob, Outcome, Queue, ReceiveOptions, Sent,
 };

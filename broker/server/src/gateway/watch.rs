@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
+use synod_cluster::metadata::{TopicId, TopicImage};
 use synod_log::key::PartitionKey;
-use synod_node::metadata::{TopicId, TopicImage};
-use synod_node::queues::Watch;
+use synod_queues::queues::Watch;
 use tokio::time::sleep;
 
 use crate::api::queues::leader::{RETRY_PAUSE, call};

@@ -1,17 +1,17 @@
 //! A handle through which any task sends requests to the controller.
 
-use synod_node::controller::request::{Admit, Operate};
-use synod_node::controller::{
+use synod_cluster::controller::request::{Admit, Operate};
+use synod_cluster::controller::{
     dispatch::{Answer, Ask, ControllerRequest},
     request::{
         AlterConfigs, AlterSecurity, ChangeReplicas, CreatePartitions, CreateTopics, CreatedTopic,
         DeletedTopic, ElectLeaders, ElectionOutcome, Outcomes, SecurityItem, ShutDown, TopicRef,
     },
 };
-use synod_node::metadata::Membership;
-use synod_node::metadata::error::{AdminError, AdminErrorKind};
-use synod_node::security::{Change, Secret};
-use synod_node::state_log::NotDone;
+use synod_cluster::metadata::Membership;
+use synod_cluster::metadata::error::{AdminError, AdminErrorKind};
+use synod_cluster::security::{Change, Secret};
+use synod_cluster::state_log::NotDone;
 use synod_wire::messages::operate_cluster::Outlook;
 use tokio::sync::mpsc;
 
@@ -199,13 +199,13 @@ mod tests {
 
     use super::*;
     use crate::random::random_topic_id;
-    use synod_node::config::Config;
-    use synod_node::controller::ControllerContext;
-    use synod_node::controller::request::{BeginControl, NewTopic, RegisterBroker};
-    use synod_node::failure_detection::connectivity::Connectivity;
-    use synod_node::metadata::BrokerId;
-    use synod_node::metadata::{IncarnationId, LEVEL, MetadataImage};
-    use synod_node::state_log::{AppliedState, StateLog};
+    use synod_cluster::config::Config;
+    use synod_cluster::controller::ControllerContext;
+    use synod_cluster::controller::request::{BeginControl, NewTopic, RegisterBroker};
+    use synod_cluster::failure_detection::connectivity::Connectivity;
+    use synod_cluster::metadata::BrokerId;
+    use synod_cluster::metadata::{IncarnationId, LEVEL, MetadataImage};
+    use synod_cluster::state_log::{AppliedState, StateLog};
 
     /// What only the broker itself asks, by way of its own metadata log; and short ways for tests.
     impl ControllerHandle {

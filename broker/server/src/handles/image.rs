@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use tokio::sync::watch;
 
-use synod_node::metadata::MetadataImage;
+use synod_cluster::metadata::MetadataImage;
 
 /// The one writer of the published image.
 #[derive(Debug)]
@@ -82,7 +82,7 @@ impl ImageReader {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use synod_node::metadata::MetadataRecord;
+    use synod_cluster::metadata::MetadataRecord;
 
     #[tokio::test(flavor = "current_thread")]
     async fn readers_are_notified_of_a_published_image() {

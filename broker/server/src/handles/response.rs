@@ -1,6 +1,6 @@
 //! A channel for the response of a shard or the controller.
 
-use synod_node::reply::Reply;
+use synod_cluster::reply::Reply;
 use tokio::sync::oneshot;
 
 /// A reply, and its answer to wait for. That fails if none will come.

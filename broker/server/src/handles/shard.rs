@@ -1,8 +1,8 @@
 //! A handle through which any task sends input to a shard.
 
-use synod_node::messages::PartitionMessage;
-use synod_node::shard::ShardRequest;
 use synod_paxos::NodeId;
+use synod_replica::messages::PartitionMessage;
+use synod_replica::shard::ShardRequest;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::memory::peer_budget::InboundShare;

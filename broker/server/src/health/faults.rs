@@ -6,8 +6,8 @@ use std::fmt;
 use synod_log::key::PartitionKey;
 use synod_wire::health::{MajorityLost, MetadataFault};
 
-use synod_node::metadata::named_all;
-use synod_node::partition::{ReplicaFault, ReplicaFaults};
+use synod_cluster::metadata::named_all;
+use synod_replica::partition::{ReplicaFault, ReplicaFaults};
 
 /// All that is wrong here, if anything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -14,8 +14,8 @@ use synod_log::key::PartitionKey;
 
 use super::topic_scan::TopicScan;
 use crate::limits::{ISR_REPORT_MAX_AGE, LAGGING_TOLD, isr_report_factor};
-use synod_node::messages::{IsrReport, LaggingReplica};
-use synod_node::metadata::{BrokerId, MetadataImage, PartitionImage, TopicId};
+use synod_cluster::metadata::{BrokerId, MetadataImage, PartitionImage, TopicId};
+use synod_replica::messages::{IsrReport, LaggingReplica};
 
 /// What the brokers told last. Read without a lock.
 #[derive(Debug, Default)]
@@ -295,10 +295,10 @@ impl OutOfSync {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use synod_cluster::controller::FIRST_ROUND;
+    use synod_cluster::metadata::IncarnationId;
+    use synod_cluster::metadata::record::MetadataRecord as Record;
     use synod_log::random::Random;
-    use synod_node::controller::FIRST_ROUND;
-    use synod_node::metadata::IncarnationId;
-    use synod_node::metadata::record::MetadataRecord as Record;
 
     const KEY: PartitionKey = PartitionKey { topic: [7; 16], partition: 0 };
     const TOPIC: TopicId = TopicId::of(KEY);

@@ -16,8 +16,8 @@ use std::time::Instant;
 use arc_swap::ArcSwap;
 
 use crate::limits::ABSENCE_TOLD;
-use synod_node::metadata::image::BrokerImage;
-use synod_node::metadata::{BrokerId, MetadataImage};
+use synod_cluster::metadata::image::BrokerImage;
+use synod_cluster::metadata::{BrokerId, MetadataImage};
 
 /// Since when brokers have been lost, as noticed here. Read without a lock.
 #[derive(Debug, Default)]
@@ -54,8 +54,8 @@ impl Absences {
 
 #[cfg(test)]
 mod tests {
-    use synod_node::metadata::IncarnationId;
-    use synod_node::metadata::record::MetadataRecord as Record;
+    use synod_cluster::metadata::IncarnationId;
+    use synod_cluster::metadata::record::MetadataRecord as Record;
 
     use super::*;
 

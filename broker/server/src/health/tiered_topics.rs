@@ -2,7 +2,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use synod_node::metadata::{MetadataImage, TopicImage};
+use synod_cluster::metadata::{MetadataImage, TopicImage};
 
 /// The end of the image that was scanned last, and the result.
 #[derive(Debug, Default)]

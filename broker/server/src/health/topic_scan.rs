@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use synod_node::metadata::{MetadataImage, TopicId, TopicImage};
+use synod_cluster::metadata::{MetadataImage, TopicId, TopicImage};
 
 /// What was found in each topic.
 #[derive(Debug)]

@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use synod_node::device::stall_time;
-use synod_node::failure_detection::status::BrokerStatus;
+use synod_cluster::failure_detection::status::BrokerStatus;
+use synod_replica::device::stall_time;
 use tokio::sync::watch;
 
 /// Time between two checks.

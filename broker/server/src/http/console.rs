@@ -10,8 +10,8 @@ use futures_util::future::BoxFuture;
 use http_body_util::combinators::UnsyncBoxBody;
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode, header};
-use synod_node::config::Config;
-use synod_node::metadata::MetadataImage;
+use synod_cluster::config::Config;
+use synod_cluster::metadata::MetadataImage;
 use synod_wire::jobs::JobsOf;
 
 use super::routes::{Response, response};

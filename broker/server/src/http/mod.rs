@@ -21,7 +21,7 @@ use console::ConsoleSlot;
 pub use console::{Console, ConsoleResponse, CurrentImage, IsCutOff, MakeConsole};
 pub use health::{Health, Probe, Readiness};
 pub use liveness::Progress;
-use synod_node::config::HostPort;
+use synod_cluster::config::HostPort;
 use tokio::runtime::Runtime;
 use tokio_util::sync::CancellationToken;
 

@@ -7,7 +7,7 @@ use hyper::HeaderMap;
 use hyper::header::AUTHORIZATION;
 use synod_etcd::Error;
 use synod_etcd::messages::{AuthenticateRequest, AuthenticateResponse};
-use synod_node::kv::KV_TOPIC;
+use synod_kv::KV_TOPIC;
 use synod_wire::security::CALLER_HEADER;
 use synod_wire::security::Operation::{AlterConfigs, Read, Write};
 use synod_wire::security::ResourceType::Topic;

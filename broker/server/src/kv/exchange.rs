@@ -16,7 +16,7 @@ use synod_etcd::json::Json;
 use synod_etcd::messages::Response;
 use synod_etcd::protobuf::{Budget, Message};
 use synod_etcd::{Code, Error};
-use synod_node::kv::limits::REQUEST_SIZE;
+use synod_kv::limits::REQUEST_SIZE;
 use tokio::spawn;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};

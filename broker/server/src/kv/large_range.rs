@@ -8,7 +8,7 @@ use synod_etcd::frame::{MESSAGE_SIZE, grpc_prefix};
 use synod_etcd::json::Json;
 use synod_etcd::messages::{KeyValue, RangeRequest, RangeResponse, SortOrder, SortTarget};
 use synod_etcd::protobuf::{Field, Message};
-use synod_node::kv::{Outline, OutlineRequest, Page, PageRequest};
+use synod_kv::{Outline, OutlineRequest, Page, PageRequest};
 
 use super::exchange::{Encoding, Exchange, HttpResponse, Responses};
 use super::members;

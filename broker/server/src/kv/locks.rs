@@ -9,7 +9,7 @@ use synod_etcd::messages::{
     TxnResponse, UnlockRequest, WatchCreateRequest,
 };
 use synod_etcd::{Code, Error, KeyRange};
-use synod_node::kv::lock::{self, LockStatus};
+use synod_kv::lock::{self, LockStatus};
 use tokio_util::sync::CancellationToken;
 
 use super::Port;

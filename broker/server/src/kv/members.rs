@@ -1,9 +1,9 @@
 //! The cluster as etcd's clients see it: its members are the brokers that have this port.
 
+use synod_cluster::metadata::BrokerId;
+use synod_cluster::metadata::record::{Endpoint, Listener};
 use synod_etcd::Error;
 use synod_etcd::messages::{Empty, Header, Member, MemberListResponse, StatusResponse};
-use synod_node::metadata::BrokerId;
-use synod_node::metadata::record::{Endpoint, Listener};
 
 use super::Port;
 use super::connection::Client;

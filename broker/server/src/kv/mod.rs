@@ -17,10 +17,10 @@ mod watching;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use synod_cluster::metadata::AdminErrorKind;
+use synod_cluster::metadata::record::GROWTH_LEVEL;
 use synod_etcd::Error;
-use synod_node::kv::{Answer, Ask, KV_TOPIC};
-use synod_node::metadata::AdminErrorKind;
-use synod_node::metadata::record::GROWTH_LEVEL;
+use synod_kv::{Answer, Ask, KV_TOPIC};
 use tokio::net::TcpListener;
 use tokio::spawn;
 use tokio::time::sleep;

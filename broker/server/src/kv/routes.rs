@@ -6,14 +6,14 @@ use std::time::Instant;
 use futures_util::stream::{FuturesOrdered, StreamExt};
 use hyper::Request;
 use hyper::body::Incoming;
+use synod_cluster::metadata::record::RECOVERY_LEVEL;
 use synod_etcd::messages::{
     AlarmAction, AlarmRequest, AlarmType, Done, Empty, LeaseGrantRequest, LeaseKeepAliveRequest,
     LeaseResponse, RestoreRequest, RestoreResponse, RestoreStep,
 };
 use synod_etcd::{Code, Error, Rpc};
-use synod_node::kv::limits::RESTORE_REQUEST_SIZE;
-use synod_node::kv::{Answer, Ask};
-use synod_node::metadata::record::RECOVERY_LEVEL;
+use synod_kv::limits::RESTORE_REQUEST_SIZE;
+use synod_kv::{Answer, Ask};
 
 use super::access::{self, READ, SET_QUOTAS, WRITE};
 use super::connection::Client;

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use synod_etcd::Error;
 use synod_etcd::messages::{WatchCreateRequest, WatchRequest, WatchResponse};
-use synod_node::kv::watch::{Step, StreamId, Watches};
-use synod_node::kv::{Changes, ChangesRequest, event_size};
+use synod_kv::watch::{Step, StreamId, Watches};
+use synod_kv::{Changes, ChangesRequest, event_size};
 use tokio::sync::Notify;
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};

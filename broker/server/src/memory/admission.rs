@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Poll, Waker};
 
-use synod_node::device::{TARGET_MS, Window};
+use synod_replica::device::{TARGET_MS, Window};
 
 /// One [`Window`] for all connections of a broker.
 pub struct Admission {

@@ -1,5 +1,5 @@
 //! Memory limits for data that the broker has received and not yet processed.
-//! [`synod_node::memory`] has the limits for state that clients create.
+//! [`synod_replica::memory`] has the limits for state that clients create.
 
 pub(crate) mod admission;
 pub(crate) mod peer_budget;

@@ -1,6 +1,6 @@
 //! Memory budgets for state that clients create.
 
-use synod_node::memory::Budget;
+use synod_replica::memory::Budget;
 
 use super::encode::{Encoder, Kind, label};
 

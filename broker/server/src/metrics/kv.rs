@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwapOption;
 use synod_etcd::Rpc;
-use synod_node::kv::Usage;
+use synod_kv::Usage;
 
 use super::encode::{Encoder, Kind, label};
 use super::{Counter, Gauge, Histogram};

@@ -33,7 +33,7 @@ pub use peer_links::LinkMetrics;
 use peer_links::Links;
 pub use queues::{DeadLettersSnapshot, QueueSnapshot};
 pub use source::{BrokerSnapshot, LogSnapshot, PartitionSnapshot, Snapshot, Source};
-pub use synod_node::topic_metrics::{Counter, TopicMetrics, TopicsMetrics};
+pub use synod_replica::topic_metrics::{Counter, TopicMetrics, TopicsMetrics};
 pub use values::{Gauge, Histogram};
 
 /// API keys that have a row of their own; Kafka's highest is 92.

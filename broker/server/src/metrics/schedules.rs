@@ -1,6 +1,6 @@
 //! Scheduled delivery, for the partitions that this broker leads.
 
-use synod_node::partition::ScheduleStatus;
+use synod_replica::partition::ScheduleStatus;
 
 use super::encode::{Encoder, Kind};
 use super::exposition::partition_labels;

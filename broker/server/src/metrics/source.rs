@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use synod_node::partition::ScheduleStatus;
+use synod_replica::partition::ScheduleStatus;
 use synod_wire::mirror::MirrorStatus;
 
 use super::budgets::BudgetSnapshot;

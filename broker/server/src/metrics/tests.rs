@@ -1,7 +1,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
-use synod_node::metadata::{TopicId, TopicImage};
+use synod_cluster::metadata::{TopicId, TopicImage};
 
 use super::*;
 
@@ -94,7 +94,7 @@ fn snapshot() -> Snapshot {
         replica_count: 3,
         in_sync_count: 3 - number,
         leader_epoch: 4,
-        schedule: (leader == Some(1)).then(|| synod_node::partition::ScheduleStatus {
+        schedule: (leader == Some(1)).then(|| synod_replica::partition::ScheduleStatus {
             pending: 7,
             next_due_ms: None,
             late_ms: 3500,

@@ -10,7 +10,7 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
-use synod_node::config::HostPort;
+use synod_cluster::config::HostPort;
 use tokio::sync::watch;
 
 /// How long a caller waits for a lookup in flight.

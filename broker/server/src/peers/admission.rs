@@ -6,11 +6,11 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use synod_cluster::config::{HostPort, Seed};
+use synod_cluster::controller::request::Admit;
+use synod_cluster::metadata::Membership;
 use synod_log::DataDir;
 use synod_log::identity::{ClusterId, DirectoryId};
-use synod_node::config::{HostPort, Seed};
-use synod_node::controller::request::Admit;
-use synod_node::metadata::Membership;
 
 use super::channel::Channel;
 use super::dial::{DialError, ask, probe};

@@ -3,9 +3,9 @@
 //! A broker on an empty directory cannot tell a first startup from a lost disk, and its settings
 //! may not name the brokers that joined it. But those keep dialing its address.
 
+use synod_cluster::config::{HostPort, Seed};
+use synod_cluster::metadata::BrokerId;
 use synod_log::identity::ClusterId;
-use synod_node::config::{HostPort, Seed};
-use synod_node::metadata::BrokerId;
 
 use super::channel::Channel;
 use super::hello::{Hello, Introduction};
@@ -55,7 +55,7 @@ impl Caller {
 #[cfg(test)]
 mod tests {
     use synod_log::identity::{DirectoryId, IncarnationHistory};
-    use synod_node::messages::Incarnation;
+    use synod_replica::messages::Incarnation;
 
     use super::*;
 

@@ -13,7 +13,7 @@ pub(crate) enum Channel {
     Control,
     /// Partition messages of one of the dialer's shards.
     Shard(u16),
-    /// Requests and responses of [`synod_node::calls`]. Releases without transactions reject it.
+    /// Requests and responses of [`synod_replica::calls`]. Releases without transactions reject it.
     Calls,
     /// Nothing: an empty data directory asks to be admitted, perhaps only in place of another.
     Join { only_replaces: bool },

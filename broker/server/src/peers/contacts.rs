@@ -10,7 +10,7 @@ use synod_paxos::NodeId;
 use synod_wire::health::MajorityLost;
 
 use crate::limits::GONE_AFTER;
-use synod_node::metadata::{BrokerId, Membership};
+use synod_cluster::metadata::{BrokerId, Membership};
 
 /// When a heartbeat of each peer arrived last, by the monotonic clock. Written where heartbeats
 /// arrive, read by all shards without a lock. Nothing here is needed for safety.

@@ -18,7 +18,7 @@ use super::socket;
 use crate::limits::{DIAL_STAGGER, DIAL_TIMEOUT, HELLO_TIMEOUT};
 use crate::net::{Stream, resolve};
 use crate::security::PeerSecurity;
-use synod_node::config::HostPort;
+use synod_cluster::config::HostPort;
 
 /// Why a peer could not be reached.
 #[derive(Debug, thiserror::Error)]

@@ -27,7 +27,7 @@ pub fn dialer_of(first: &[u8]) -> Dialer {
     match FrameDecoder::for_hello().decode(&mut BytesMut::from(first)) {
         Ok(None) => Dialer::NeedMore,
         Ok(Some(frame)) => match Hello::decode(&frame) {
-            Ok(hello) => Dialer::Node(synod_node::metadata::BrokerId(hello.from.node).number()),
+            Ok(hello) => Dialer::Node(synod_cluster::metadata::BrokerId(hello.from.node).number()),
             Err(_) => Dialer::NotOurs,
         },
         Err(_) => Dialer::NotOurs,
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
     use crate::peers::Channel;
     use crate::peers::hello::Introduction;
-    use synod_node::messages::Incarnation;
+    use synod_replica::messages::Incarnation;
 
     #[test]
     fn dialer_is_identified_only_from_a_complete_valid_hello() {

@@ -21,7 +21,7 @@ use super::frame::FrameError;
 use super::hello::{HelloReply, Introduction, Mismatch, Refusal};
 use super::registry::PeerRegistry;
 use crate::limits::{FORMATION_REPORT, FORMATION_ROUND, FORMATION_TIMEOUT};
-use synod_node::config::Voter;
+use synod_cluster::config::Voter;
 
 /// Why this broker can be part of no cluster as it was started.
 #[derive(Debug, thiserror::Error)]

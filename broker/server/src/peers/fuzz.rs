@@ -1,8 +1,8 @@
 //! The fuzzing check for the protocol between brokers.
 
 use bytes::BytesMut;
-use synod_node::messages::ControlMessage;
-use synod_node::metadata::Membership;
+use synod_cluster::metadata::Membership;
+use synod_replica::messages::ControlMessage;
 use tokio_util::codec::Decoder;
 
 use super::dialer::{Dialer, dialer_of};

@@ -6,15 +6,15 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use synod_cluster::config::HostPort;
+use synod_cluster::metadata::{AdminError, BrokerId};
 use synod_log::identity::{ClusterId, DirectoryId, IncarnationHistory, InitialMembership, Member};
-use synod_node::config::HostPort;
-use synod_node::metadata::{AdminError, BrokerId};
 
 use super::channel::Channel;
 use super::frame::{EncodeError, Frame, FrameError, Kind, encode_head};
-use synod_node::messages::Incarnation;
-use synod_node::metadata::incarnation_history_serde;
-use synod_node::planted::{PlantedBug, is_planted};
+use synod_cluster::metadata::incarnation_history_serde;
+use synod_cluster::planted::{PlantedBug, is_planted};
+use synod_replica::messages::Incarnation;
 
 /// Most other brokers whose starts an introduction passes on.
 const TOLD_OF: usize = 16;

@@ -5,10 +5,10 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use synod_node::config::Voter;
-use synod_node::messages::ControlMessage;
-use synod_node::metadata::BrokerId;
+use synod_cluster::config::Voter;
+use synod_cluster::metadata::BrokerId;
 use synod_paxos::NodeId;
+use synod_replica::messages::ControlMessage;
 use tokio::spawn;
 use tokio_util::sync::{CancellationToken, DropGuard};
 

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use synod_node::messages::{ControlMessage, PartitionMessage};
-use synod_node::metadata::Membership;
+use synod_cluster::metadata::Membership;
 use synod_paxos::NodeId;
+use synod_replica::messages::{ControlMessage, PartitionMessage};
 use tokio::spawn;
 use tokio_util::sync::{CancellationToken, DropGuard};
 

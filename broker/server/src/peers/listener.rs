@@ -6,9 +6,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use synod_node::messages::ControlMessage;
-use synod_node::metadata::{AdminError, BrokerId};
+use synod_cluster::metadata::{AdminError, BrokerId};
 use synod_paxos::NodeId;
+use synod_replica::messages::ControlMessage;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::spawn;
 use tokio::sync::mpsc;

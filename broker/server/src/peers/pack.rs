@@ -6,8 +6,8 @@ use synod_log::key::PartitionKey;
 use synod_paxos::Message;
 
 use super::frame::{EncodeError, Frame, FrameError, Kind, encode_head};
-use synod_node::messages::serde_forms::{MessageForm, PrepareForm};
-use synod_node::messages::{
+use synod_replica::messages::serde_forms::{MessageForm, PrepareForm};
+use synod_replica::messages::{
     BrokerHeartbeat, ControlMessage, HeartbeatHealth, IsrReport, LagAsked, LagTold,
     PartitionMessage,
 };

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use super::dial::DialError;
 use super::frame::FrameError;
 use crate::limits::LEADER_DOUBT;
-use synod_node::messages::Incarnation;
+use synod_replica::messages::Incarnation;
 
 /// What the connections with each peer tell. Written where they begin and end.
 #[derive(Debug, Default)]

@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
 use crate::limits::{LINK_QUEUE_COUNT, LINK_QUEUE_SIZE};
-use synod_node::messages::{BrokerHeartbeat, ControlMessage};
+use synod_replica::messages::{BrokerHeartbeat, ControlMessage};
 
 /// Most messages for which space is reserved at once.
 const RESERVED_COUNT: usize = 256;

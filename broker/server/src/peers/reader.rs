@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use smallvec::SmallVec;
+use synod_cluster::metadata::BrokerId;
 use synod_log::batch::Batch;
-use synod_node::messages::{ControlMessage, PartitionMessage};
-use synod_node::metadata::BrokerId;
-use synod_node::shard::shard_of;
 use synod_paxos::NodeId;
+use synod_replica::messages::{ControlMessage, PartitionMessage};
+use synod_replica::shard::shard_of;
 use tokio::io::AsyncReadExt;
 use tokio::sync::mpsc;
 use tokio_util::codec::Decoder;

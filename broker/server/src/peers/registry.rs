@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
+use synod_cluster::metadata::{BrokerId, Membership};
 use synod_log::identity::{DirectoryId, InitialMembership};
 use synod_log::journal::Journal;
-use synod_node::metadata::{BrokerId, Membership};
 use synod_paxos::NodeId;
 use tokio::sync::watch;
 
@@ -19,8 +19,8 @@ use super::log_limiter::LogLimiter;
 use super::presence::Presences;
 use crate::metrics::Metrics;
 use crate::security::PeerSecurity;
-use synod_node::config::{HostPort, Voter};
-use synod_node::messages::{ControlMessage, Incarnation};
+use synod_cluster::config::{HostPort, Voter};
+use synod_replica::messages::{ControlMessage, Incarnation};
 
 /// After a dial that found nobody, the same address is not tried again for this long.
 const VERIFY_PAUSE: Duration = Duration::from_millis(200);

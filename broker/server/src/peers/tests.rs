@@ -13,8 +13,8 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::*;
-use synod_node::messages::{BrokerHeartbeat, ControlMessage};
-use synod_node::metadata_quorum::METADATA_KEY;
+use synod_replica::messages::{BrokerHeartbeat, ControlMessage};
+use synod_replica::metadata_quorum::METADATA_KEY;
 
 /// Longer than anything here takes, unless it hangs.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -44,7 +44,7 @@ fn own(node: u32, start: u64, addresses: &[SocketAddr]) -> Own {
     let cluster_id = ClusterId([7; 16]);
     Own {
         security: Default::default(),
-        address: synod_node::config::HostPort::loopback(0),
+        address: synod_cluster::config::HostPort::loopback(0),
         node,
         directory: directory(node),
         incarnation: Incarnation { start, random: [start as u8; 16] },

@@ -1,11 +1,11 @@
-//! The server's transport for [`synod_node::calls`]: links, metadata and the clock.
+//! The server's transport for [`synod_replica::calls`]: links, metadata and the clock.
 
 use std::sync::Arc;
 
-use synod_node::calls::Transport;
-use synod_node::messages::ControlMessage;
-use synod_node::metadata::MetadataImage;
+use synod_cluster::metadata::MetadataImage;
 use synod_paxos::NodeId;
+use synod_replica::calls::Transport;
+use synod_replica::messages::ControlMessage;
 
 use super::ControlLinks;
 use crate::clock;

@@ -6,7 +6,7 @@ use std::io::{BufRead, Write};
 
 use bytes::BytesMut;
 use rustls::{ClientConnection, Connection, ServerConnection};
-use synod_node::messages::ControlMessage;
+use synod_replica::messages::ControlMessage;
 use tokio_util::codec::Decoder;
 
 use super::frame::FrameDecoder;

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use synod_node::config::{Config, HostPort};
+use synod_cluster::config::{Config, HostPort};
 
 use crate::http::{Health, Readiness};
 use crate::limits::FORMATION_REPORT;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use synod_archive::format::BackupKeys;
 use synod_archive::{Fault, Limits, Parts, Store};
-use synod_node::config::Config;
-use synod_node::controller::request::SecurityItem;
-use synod_node::metadata::archive::Task;
+use synod_cluster::config::Config;
+use synod_cluster::controller::request::SecurityItem;
+use synod_cluster::metadata::archive::Task;
 use tokio::time::{Instant, sleep};
 
 use super::{ServeError, runtime};

@@ -1,6 +1,6 @@
 //! The setting `start_drained`.
 
-use synod_node::controller::request::Operate;
+use synod_cluster::controller::request::Operate;
 use synod_wire::messages::operate_cluster::ClusterOperation;
 
 use crate::broker::Broker;

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use synod_node::config::{Config, Protection};
+use synod_cluster::config::{Config, Protection};
 
 use super::ServeError;
 use crate::broker::Broker;

@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
+use synod_cluster::config::{Cluster, Config, HostPort, PeerTls, Protection, Seed};
 use synod_log::data_dir::{ClaimedDir, DataDir};
 use synod_log::identity::{DirectoryId, InitialMembership};
 use synod_log::os::OsStorage;
-use synod_node::config::{Cluster, Config, HostPort, PeerTls, Protection, Seed};
-use synod_node::messages::Incarnation;
+use synod_replica::messages::Incarnation;
 use tokio::spawn;
 
 use super::ServeError;

@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
+use synod_cluster::metadata::AdminError;
 use synod_log::data_dir::DataDirError;
 use synod_log::journal::JournalOpenError;
 use synod_log::wal::WalError;
-use synod_node::metadata::AdminError;
 
 use crate::limits::START_TIMEOUT;
 

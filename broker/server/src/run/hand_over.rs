@@ -9,7 +9,7 @@ use crate::broker::Broker;
 use crate::limits::{
     CLIENT_MOVE_TIME, HAND_OVER_TIME_PER_PARTITION, HAND_OVER_TIMEOUT, MAX_HAND_OVER_TIMEOUT,
 };
-use synod_node::controller::request::ShutDown;
+use synod_cluster::controller::request::ShutDown;
 
 /// Least time between two looks at whether the next leaders are there.
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);

@@ -6,8 +6,8 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use serde_json::Value;
 use synod_archive::Host;
-use synod_node::config::ObjectStoreConfig;
-use synod_node::state_log::Now;
+use synod_cluster::config::ObjectStoreConfig;
+use synod_cluster::state_log::Now;
 use synod_wire::backup::BackupCommand;
 
 struct Process;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use futures_util::future::join_all;
-use synod_node::config::HostPort;
-use synod_node::metadata::BrokerId;
-use synod_node::metadata::record::Listener;
+use synod_cluster::config::HostPort;
+use synod_cluster::metadata::BrokerId;
+use synod_cluster::metadata::record::Listener;
 use synod_paxos::NodeId;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};

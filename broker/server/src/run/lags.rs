@@ -6,10 +6,10 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use synod_cluster::metadata::{BrokerId, TopicId};
 use synod_log::key::PartitionKey;
-use synod_node::messages::{ControlMessage, LagAsked, LagTold};
-use synod_node::metadata::{BrokerId, TopicId};
 use synod_paxos::NodeId;
+use synod_replica::messages::{ControlMessage, LagAsked, LagTold};
 use tokio::spawn;
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;

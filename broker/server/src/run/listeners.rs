@@ -5,8 +5,8 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
 use futures_util::future::OptionFuture;
-use synod_node::config::{Config, HostPort, ListenerConfig};
-use synod_node::metadata::record::{Endpoint, Listener};
+use synod_cluster::config::{Config, HostPort, ListenerConfig};
+use synod_cluster::metadata::record::{Endpoint, Listener};
 
 use super::ServeError;
 use super::addresses::local_address;

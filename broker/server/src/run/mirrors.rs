@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use synod_cluster::config::Config;
+use synod_cluster::kafka_config::StaticConfigs;
 use synod_mirror::Hub;
-use synod_node::calls::Calls;
-use synod_node::config::Config;
-use synod_node::kafka_config::StaticConfigs;
+use synod_replica::calls::Calls;
 use tokio::spawn;
 
 use crate::broker::Broker;

@@ -5,9 +5,9 @@ use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::Path;
 
+use synod_cluster::controller::request::SecurityItem;
+use synod_cluster::security::Change;
 use synod_log::data_dir::NEW_USERS;
-use synod_node::controller::request::SecurityItem;
-use synod_node::security::Change;
 
 use crate::broker::Broker;
 use crate::limits::RELOAD_INTERVAL;

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
+use synod_cluster::failure_detection::status::BrokerStatus;
+use synod_cluster::metadata::record::Listener;
+use synod_cluster::metadata::{BrokerId, MetadataImage, PartitionImage, TopicImage};
 use synod_mirror::describe;
-use synod_node::failure_detection::status::BrokerStatus;
-use synod_node::metadata::record::Listener;
-use synod_node::metadata::{BrokerId, MetadataImage, PartitionImage, TopicImage};
-use synod_node::partition::ReplicaFault;
+use synod_replica::partition::ReplicaFault;
 use synod_wire::health::MajorityLost;
 
 use super::lags::Lags;

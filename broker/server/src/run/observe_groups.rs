@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::task::Poll;
 
+use synod_cluster::metadata::{MetadataImage, TopicId};
+use synod_groups::groups::{Cause, CommittedOffset, GroupFacts, Overview, TopicPartition};
 use synod_log::batch::BatchHeader;
 use synod_log::key::PartitionKey;
-use synod_node::groups::{Cause, CommittedOffset, GroupFacts, Overview, TopicPartition};
-use synod_node::metadata::{MetadataImage, TopicId};
-use synod_node::partition::PartitionView;
-use synod_node::queues::Summary;
+use synod_queues::queues::Summary;
+use synod_replica::partition::PartitionView;
 
 use super::lags::Lags;
 use crate::broker::Broker;

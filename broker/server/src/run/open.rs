@@ -5,18 +5,18 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 
+use synod_cluster::config::Config;
 use synod_log::data_dir::{ClaimedDir, ClusterClaim, DataDir, DataDirError};
 use synod_log::identity::ClusterId;
 use synod_log::journal::JournalConfig;
 use synod_log::key::PartitionKey;
 use synod_log::sync::SyncPool;
 use synod_log::{LogConfig, wal};
-use synod_node::config::Config;
-use synod_node::metadata_quorum::{
+use synod_replica::metadata_quorum::{
     self, METADATA_KEY, MetadataConfig, OpenedMetadata, known_starts,
 };
-use synod_node::partition::{Copies, OpenError, Past};
-use synod_node::shard::{CompactionTurn, CopyBudgets, purge_deleted};
+use synod_replica::partition::{Copies, OpenError, Past};
+use synod_replica::shard::{CompactionTurn, CopyBudgets, purge_deleted};
 
 use super::ServeError;
 use super::shard::group_commit::GroupCommits;

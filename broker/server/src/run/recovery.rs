@@ -4,15 +4,15 @@ use std::error::Error;
 use std::path::Path;
 use std::sync::Arc;
 
+use synod_cluster::config::{Config, HostPort};
+use synod_cluster::controller::losses;
+use synod_cluster::metadata::record::Listener;
+use synod_cluster::metadata::{BrokerId, GROWTH_LEVEL, Membership, MetadataImage};
 use synod_log::identity::DirectoryId;
 use synod_log::key::PartitionKey;
 use synod_log::{DataDir, Log, LogConfig, OsStorage};
-use synod_node::config::{Config, HostPort};
-use synod_node::controller::losses;
-use synod_node::metadata::record::Listener;
-use synod_node::metadata::{BrokerId, GROWTH_LEVEL, Membership, MetadataImage};
-use synod_node::metadata_quorum::{METADATA_KEY, replay_all};
-use synod_node::partition::{Copies, Past, recover};
+use synod_replica::metadata_quorum::{METADATA_KEY, replay_all};
+use synod_replica::partition::{Copies, Past, recover};
 use synod_wire::messages::operate_cluster::Remains;
 
 use super::open::open_storage;

@@ -5,8 +5,8 @@ use std::os::unix::process::CommandExt;
 use std::process::{self, Command};
 use std::sync::Arc;
 
-use synod_node::config::Config;
-use synod_node::metadata::{AdminError, BrokerId};
+use synod_cluster::config::Config;
+use synod_cluster::metadata::{AdminError, BrokerId};
 use tokio::spawn;
 
 use super::ServeError;

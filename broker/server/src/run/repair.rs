@@ -6,17 +6,17 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use synod_cluster::config::Config;
+use synod_cluster::controller::validate_topic_name;
+use synod_cluster::metadata::image::Salvage;
+use synod_cluster::metadata::{BrokerId, METADATA_TOPIC, MetadataImage};
+use synod_cluster::state_log::{Proposal, StateMachine, batches};
 use synod_log::identity::DirectoryId;
 use synod_log::key::PartitionKey;
 use synod_log::log::Salvaged;
 use synod_log::storage::remove_tree;
 use synod_log::{Batch, DataDir, Log, LogConfig, OsStorage};
-use synod_node::config::Config;
-use synod_node::controller::validate_topic_name;
-use synod_node::metadata::image::Salvage;
-use synod_node::metadata::{BrokerId, METADATA_TOPIC, MetadataImage};
-use synod_node::metadata_quorum::METADATA_KEY;
-use synod_node::state_log::{Proposal, StateMachine, batches};
+use synod_replica::metadata_quorum::METADATA_KEY;
 
 use super::open::open_storage;
 use super::storage::Storage;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_node::partition::ReplicaFault;
+use synod_replica::partition::ReplicaFault;
 use tokio::task::spawn_blocking;
 
 use crate::broker::Broker;

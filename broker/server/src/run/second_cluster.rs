@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-use synod_node::config::Seed;
+use synod_cluster::config::Seed;
 
 use super::ServeError;
 use crate::broker::Broker;

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
+use synod_cluster::config::Config;
 use synod_log::data_dir::DataDir;
 use synod_log::journal::{Journal, PartitionDurable};
 use synod_log::key::PartitionKey;
 use synod_log::sync::SyncPool;
 use synod_log::wal::Wal;
-use synod_node::config::Config;
-use synod_node::shard::{CompactionTurn, CopyBudgets};
+use synod_replica::shard::{CompactionTurn, CopyBudgets};
 
 use super::shard::group_commit::GroupCommits;
 

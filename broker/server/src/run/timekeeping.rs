@@ -6,8 +6,8 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use synod_cluster::clock::{DOWNTIME_MS, SKEW_MS};
 use synod_log::data_dir::CLOCK;
-use synod_node::clock::{DOWNTIME_MS, SKEW_MS};
 use tokio::spawn;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};

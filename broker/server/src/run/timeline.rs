@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use synod_node::metadata::TopicId;
+use synod_cluster::metadata::TopicId;
 use tokio::spawn;
 
 use crate::broker::Broker;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use synod_cluster::limits::REOPEN_FREE_SIZE;
 use synod_log::data_dir::SpacePriority;
 use synod_log::os::sync_count;
-use synod_node::limits::REOPEN_FREE_SIZE;
 use tokio::spawn;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use super::{Failure, Listener};
 use crate::metrics::Metrics;
 
-pub use synod_node::security::AUDIT;
+pub use synod_cluster::security::AUDIT;
 
 /// Longest text in a line, in characters.
 const TEXT_LENGTH: usize = 512;

@@ -6,7 +6,7 @@
 use std::net::IpAddr;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
-use synod_node::security::SecurityImage;
+use synod_cluster::security::SecurityImage;
 use synod_security::scram::hmac;
 use synod_wire::security::ScramMechanism::Sha256;
 
@@ -27,7 +27,7 @@ pub(crate) fn verify_caller(security: &SecurityImage, signed: &str) -> Option<Ip
 
 #[cfg(test)]
 mod tests {
-    use synod_node::security::{Change, Secret};
+    use synod_cluster::security::{Change, Secret};
 
     use super::*;
 

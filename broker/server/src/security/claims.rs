@@ -2,7 +2,7 @@
 //! Listeners and the console share these rules. `jwt` verifies signatures and times.
 
 use serde_json::Value;
-use synod_node::config::{OAuthConfig, RequiredClaim};
+use synod_cluster::config::{OAuthConfig, RequiredClaim};
 use synod_wire::security::UNKNOWN_GROUPS;
 
 /// A user's name, and either their `Group:` principals or [`UNKNOWN_GROUPS`].

@@ -8,7 +8,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use hyper::Uri;
 use rustls::ClientConfig;
-use synod_node::config::OAuthConfig;
+use synod_cluster::config::OAuthConfig;
 use synod_security::pem;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};

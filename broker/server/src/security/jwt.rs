@@ -133,7 +133,7 @@ impl Token<'_> {
 mod tests {
     use ring::signature::{Ed25519KeyPair, KeyPair};
     use serde_json::json;
-    use synod_node::config::OAuthConfig;
+    use synod_cluster::config::OAuthConfig;
 
     use super::*;
     use crate::security::token_user;

@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
-use synod_node::config::{ClientAuth, Config, ListenerConfig, TlsConfig};
+use synod_cluster::config::{ClientAuth, Config, ListenerConfig, TlsConfig};
 
 pub use self::callers::sign_caller;
 pub(crate) use self::callers::verify_caller;

@@ -12,8 +12,8 @@ use rustls::sign::CertifiedKey;
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, ServerConfig, SignatureScheme,
 };
-use synod_node::config::{Config, PeerTls, TlsConfig};
-use synod_node::metadata::BrokerId;
+use synod_cluster::config::{Config, PeerTls, TlsConfig};
+use synod_cluster::metadata::BrokerId;
 use webpki::{EndEntityCert, KeyUsage};
 
 use super::tls::{self, Identity};
@@ -183,7 +183,7 @@ impl PeerSecurity {
             is_first: true,
             trust: Trust::parse(
                 AUTHORITY.pem().as_bytes(),
-                synod_node::config::ClientAuth::Required,
+                synod_cluster::config::ClientAuth::Required,
             )?
             .into(),
         };
@@ -194,7 +194,7 @@ impl PeerSecurity {
 
 #[cfg(test)]
 mod tests {
-    use synod_node::config::ClientAuth;
+    use synod_cluster::config::ClientAuth;
 
     use super::*;
 

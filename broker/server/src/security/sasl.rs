@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use serde_json::json;
-use synod_node::security::SecurityImage;
+use synod_cluster::security::SecurityImage;
 use synod_wire::security::{Mechanism, ScramMechanism};
 use tokio::sync::Semaphore;
 

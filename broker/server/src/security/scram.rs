@@ -5,7 +5,7 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use subtle::ConstantTimeEq;
-use synod_node::security::SecurityImage;
+use synod_cluster::security::SecurityImage;
 use synod_security::scram::{credential, hash, hmac, salted};
 use synod_wire::security::{ScramCredential, ScramMechanism};
 
@@ -142,7 +142,7 @@ impl Challenge {
 
 #[cfg(test)]
 mod tests {
-    use synod_node::security::{Change, Secret};
+    use synod_cluster::security::{Change, Secret};
     use synod_wire::security::ScramMechanism::Sha256;
 
     use super::*;

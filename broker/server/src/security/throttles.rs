@@ -5,7 +5,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use synod_node::security::{Entity, Quota, QuotaKey, TokenBucket};
+use synod_cluster::security::{Entity, Quota, QuotaKey, TokenBucket};
 
 /// Clients choose their ids, so there is a bound. Those beyond it share a bucket for each key.
 const BUCKETS: usize = 100_000;

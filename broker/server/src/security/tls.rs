@@ -13,7 +13,7 @@ use rustls::pki_types::UnixTime;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, ConfigBuilder, ServerConfig, WantsVerifier};
-use synod_node::config::{ClientAuth, TlsConfig};
+use synod_cluster::config::{ClientAuth, TlsConfig};
 use synod_security::key_choice::Suitability;
 use synod_security::{certified_key, keystore, pem, provider};
 use webpki::KeyUsage;

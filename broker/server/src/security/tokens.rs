@@ -4,7 +4,7 @@
 //! key, so every broker can check it, and a password change invalidates it.
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
-use synod_node::security::SecurityImage;
+use synod_cluster::security::SecurityImage;
 use synod_security::scram::hmac;
 use synod_wire::security::ScramMechanism::{Sha256, Sha512};
 

@@ -15,7 +15,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, OtherError, SignatureScheme,
 };
-use synod_node::config::ClientAuth;
+use synod_cluster::config::ClientAuth;
 use synod_security::{pem, provider};
 use webpki::{EndEntityCert, KeyUsage};
 

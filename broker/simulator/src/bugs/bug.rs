@@ -1,6 +1,6 @@
 //! One type and naming scheme for the bugs that can be planted in the core, the log and the broker.
 
-use synod_node::planted;
+use synod_cluster::planted;
 
 /// A bug to plant in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

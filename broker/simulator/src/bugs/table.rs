@@ -1,7 +1,7 @@
 //! Every planted bug, with the workload or scenario that detects it.
 
+use synod_cluster::planted::PlantedBug as Broker;
 use synod_log::planted::PlantedBug as Log;
-use synod_node::planted::PlantedBug as Broker;
 use synod_paxos::PlantedBug as Core;
 
 use self::Detector::{Scenario, Seeds, Test};

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use synod_cluster::metadata::record::PIN_LEVEL;
+use synod_cluster::metadata::{BrokerId, MetadataImage, MetadataRecord, TopicId};
 use synod_log::key::PartitionKey;
-use synod_node::metadata::record::PIN_LEVEL;
-use synod_node::metadata::{BrokerId, MetadataImage, MetadataRecord, TopicId};
 
 use crate::checks::violation::{Checked, demand};
 

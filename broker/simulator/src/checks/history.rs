@@ -2,7 +2,7 @@
 
 use synod_log::key::PartitionKey;
 
-use synod_node::partition::{AppendOutcome, Appended};
+use synod_replica::partition::{AppendOutcome, Appended};
 
 use crate::workloads::request::is_definite;
 

@@ -1,11 +1,11 @@
 //! Liveness check: after all faults end, the cluster must make progress again.
 
 use bytes::Bytes;
+use synod_cluster::controller::FIRST_ROUND;
+use synod_cluster::metadata::GROWTH_LEVEL;
 use synod_log::key::PartitionKey;
-use synod_node::controller::FIRST_ROUND;
-use synod_node::metadata::GROWTH_LEVEL;
-use synod_node::metadata_quorum::METADATA_KEY;
 use synod_paxos::NodeId;
+use synod_replica::metadata_quorum::METADATA_KEY;
 
 use crate::agenda::{MS, Micros, SECOND};
 use crate::checks::violation::{Checked, Violation, demand};

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use synod_node::messages::ControlMessage;
-use synod_node::transactions::Ended;
+use synod_groups::transactions::Ended;
+use synod_replica::messages::ControlMessage;
 use synod_wire::ApiKey;
 
 use crate::agenda::{MS, Micros};

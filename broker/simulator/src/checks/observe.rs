@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use synod_cluster::metadata::{BrokerId, MetadataImage, TopicId};
 use synod_log::LogError;
 use synod_log::key::PartitionKey;
-use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
-use synod_node::metadata_quorum::METADATA_KEY;
 use synod_paxos::Role;
+use synod_replica::metadata_quorum::METADATA_KEY;
 
 use crate::checks::snapshot::{Snapshot, Snapshots};
 use crate::checks::violation::{Checked, Violation};

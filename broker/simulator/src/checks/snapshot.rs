@@ -2,8 +2,8 @@
 //! and the others need no second check.
 
 use synod_log::key::PartitionKey;
-use synod_node::partition::Partition;
 use synod_paxos::{Ballot, ReplicaSet, Role};
+use synod_replica::partition::Partition;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Snapshot {

@@ -6,9 +6,9 @@ use std::task::{Context, Wake, Waker};
 
 use futures_util::future::LocalBoxFuture;
 use synod_archive::{Hub, Limits, Parts};
-use synod_node::calls::Calls;
-use synod_node::kafka_config::StaticConfigs;
-use synod_node::state_log::Now;
+use synod_cluster::kafka_config::StaticConfigs;
+use synod_cluster::state_log::Now;
+use synod_replica::calls::Calls;
 
 use super::process::machine_of;
 use super::setting::Setting;

@@ -3,11 +3,11 @@
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use synod_node::calls::Transport;
-use synod_node::kv::Forwarder;
-use synod_node::messages::ControlMessage;
-use synod_node::metadata::MetadataImage;
+use synod_cluster::metadata::MetadataImage;
+use synod_kv::Forwarder;
 use synod_paxos::NodeId;
+use synod_replica::calls::Transport;
+use synod_replica::messages::ControlMessage;
 use synod_server::simulation::ImageReader;
 
 /// Keeps what a turn sends until the turn ends.

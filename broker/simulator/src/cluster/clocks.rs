@@ -1,7 +1,7 @@
 //! The machines' wall clocks, and the time that their brokers derive from them.
 
-use synod_node::clock::{Clock, DRIFT_MS};
-use synod_node::state_log::Now;
+use synod_cluster::clock::{Clock, DRIFT_MS};
+use synod_cluster::state_log::Now;
 
 use crate::agenda::MS;
 use crate::checks::history::FIRST_TIMESTAMP;

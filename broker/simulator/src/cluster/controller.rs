@@ -15,9 +15,9 @@ use crate::agenda::{MS, Micros};
 use crate::cluster::machine::SCRIPTED;
 use crate::faults::plan::Repeat;
 use crate::workloads::admin::News;
+use synod_cluster::metadata::membership::MOST_VOTERS;
+use synod_cluster::metadata::{BrokerId, LEVEL, MetadataImage, MetadataRecord, TopicId};
 use synod_log::random::Random;
-use synod_node::metadata::membership::MOST_VOTERS;
-use synod_node::metadata::{BrokerId, LEVEL, MetadataImage, MetadataRecord, TopicId};
 
 /// A leader that cannot lead for this long is replaced.
 const TIMEOUT: Micros = 500 * MS;

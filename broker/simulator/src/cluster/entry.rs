@@ -6,20 +6,20 @@
 use std::path::Path;
 use std::sync::mpsc::{Receiver, TryRecvError};
 
+use synod_cluster::controller::request::Admit;
+use synod_cluster::controller::{Answer, Ask, ControllerRequest};
+use synod_cluster::state_log::NotDone;
 use synod_log::data_dir::ClaimedDir;
 use synod_log::identity::InitialMembership;
 use synod_log::key::PartitionKey;
 use synod_log::storage::Storage;
-use synod_node::controller::request::Admit;
-use synod_node::controller::{Answer, Ask, ControllerRequest};
-use synod_node::state_log::NotDone;
 
 use crate::agenda::{MS, Micros};
 use crate::checks::violation::Checked;
 use crate::cluster::machine::DATA;
 use crate::cluster::process::node;
 use crate::world::{Event, World};
-use synod_node::planted::{PlantedBug, is_planted};
+use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_server::simulation::{Introduction, Round, record_admission};
 
 /// Pause between two rounds of dials.

@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 use std::sync::Arc;
 
+use synod_cluster::controller::{ControllerContext, RegisterBroker};
+use synod_cluster::metadata::record::{Endpoint, Listener};
+use synod_cluster::metadata::{BrokerId, IncarnationId, LEVEL, Membership, MetadataImage};
 use synod_log::data_dir::{ClusterClaim, DataDir};
 use synod_log::identity::DirectoryId;
 use synod_log::key::PartitionKey;
@@ -11,17 +14,14 @@ use synod_log::memory::Fault;
 use synod_log::random::Random;
 use synod_log::wal::{self, MIN_FILE_SIZE, Wal};
 use synod_log::{ClusterId, Identity, MemoryStorage, Storage};
-use synod_node::calls::{Calls, CallsParts};
-use synod_node::controller::{ControllerContext, RegisterBroker};
-use synod_node::messages::Incarnation;
-use synod_node::metadata::record::{Endpoint, Listener};
-use synod_node::metadata::{BrokerId, IncarnationId, LEVEL, Membership, MetadataImage};
-use synod_node::metadata_quorum::{
+use synod_paxos::NodeId;
+use synod_replica::calls::{Calls, CallsParts};
+use synod_replica::messages::Incarnation;
+use synod_replica::metadata_quorum::{
     Control, GroupParts, KeepMembership, METADATA_KEY, Publish, known_starts, open_metadata,
 };
-use synod_node::partition::{Copies, EndReason, Partition, Past};
-use synod_node::shard::{CompactionTurn, Place, Shard, ShardParts};
-use synod_paxos::NodeId;
+use synod_replica::partition::{Copies, EndReason, Partition, Past};
+use synod_replica::shard::{CompactionTurn, Place, Shard, ShardParts};
 use synod_server::simulation::{
     ImagePublisher, Introduction, id_of, membership_of, sole_membership,
 };
@@ -181,7 +181,7 @@ impl Machine {
         let device = data_dir.storage().clone();
         let mut journal = Journal::open(device, &path, data_dir.identity())?;
         let mut known = journal.partitions();
-        synod_node::metadata_quorum::correct_metadata(&data_dir, &known)?;
+        synod_replica::metadata_quorum::correct_metadata(&data_dir, &known)?;
         let config = |key| setting.log_config(key);
         let write = |records: Vec<_>| journal.write_all_now(&records);
         wal::replay(&data_dir, &mut known, config, 1, write)?;
@@ -212,7 +212,7 @@ impl Machine {
             shard_count: 1,
             config: setting.config.clone(),
             directory: Arc::clone(&directory),
-            routes: synod_node::routes::routes(&outbox.kv)
+            routes: synod_server::simulation::routes(&outbox.kv)
                 .into_iter()
                 .chain([outbox.archive.route()])
                 .chain(outbox.registry.routes())
@@ -228,7 +228,7 @@ impl Machine {
                 .with_memory_limit(random.pick(&[0, 16 << 10, 1 << 20])),
             compaction_turn: CompactionTurn::default(),
             copy_budgets: Default::default(),
-            producer_budget: synod_node::memory::Budgets::default().producers,
+            producer_budget: synod_replica::memory::Budgets::default().producers,
             leftovers,
             kinds: setting.kinds(ended, &outbox.registry),
             attached: setting.attached(crate::cluster::process::machine_of(broker.0)),
@@ -324,7 +324,7 @@ impl Machine {
                 incarnation_history: introduction.incarnation_history.clone(),
                 level: self.level,
                 address: None,
-                policy: synod_node::metadata::policy::declarations(&setting.config),
+                policy: synod_cluster::metadata::policy::declarations(&setting.config),
             },
             starts: data_dir.starts().clone(),
             new_cluster_id: setting.cluster_id.into(),

@@ -5,7 +5,7 @@ use crate::agenda::{Micros, SECOND};
 use crate::cluster::bandwidth::Bandwidth;
 use crate::cluster::process::Packet;
 use synod_log::random::Random;
-use synod_node::messages::ControlMessage;
+use synod_replica::messages::ControlMessage;
 use synod_server::simulation::Tunnel;
 
 /// How bad the links are.

@@ -7,24 +7,25 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::{self, TryRecvError};
 
+use synod_cluster::clock::Clock;
+use synod_cluster::controller::{Answer, Ask, ControllerRequest};
+use synod_cluster::failure_detection::status::BrokerStatus;
+use synod_cluster::limits::REOPEN_FREE_SIZE;
+use synod_cluster::metadata::{BrokerId, MetadataImage, TopicId};
+use synod_cluster::reply::Reply;
+use synod_cluster::state_log::{Now, Request};
+use synod_groups::transactions::Ended;
 use synod_log::data_dir::DataDir;
 use synod_log::key::PartitionKey;
 use synod_log::waiting;
-use synod_node::calls::Calls;
-use synod_node::clock::Clock;
-use synod_node::controller::{Answer, Ask, ControllerRequest};
-use synod_node::failure_detection::status::BrokerStatus;
-use synod_node::kv;
-use synod_node::limits::REOPEN_FREE_SIZE;
-use synod_node::messages::{ControlMessage, Incarnation, PartitionMessage};
-use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
-use synod_node::metadata_quorum::METADATA_KEY;
-use synod_node::partition::{AppendRequest, DeletionError, OpenError, Partition, PartitionError};
-use synod_node::reply::Reply;
-use synod_node::shard::{Done, Shard, ShardRequest, Sync, Work};
-use synod_node::state_log::{Now, Request};
-use synod_node::transactions::Ended;
 use synod_paxos::{Durable, NodeId};
+use synod_replica::calls::Calls;
+use synod_replica::messages::{ControlMessage, Incarnation, PartitionMessage};
+use synod_replica::metadata_quorum::METADATA_KEY;
+use synod_replica::partition::{
+    AppendRequest, DeletionError, OpenError, Partition, PartitionError,
+};
+use synod_replica::shard::{Done, Shard, ShardRequest, Sync, Work};
 use synod_server::simulation::{ImagePublisher, Introduction};
 
 use super::archive::ArchiveTask;
@@ -74,7 +75,7 @@ pub(crate) enum Input {
     /// A client's connection uses this broker's calls.
     Call(Reply<Calls>),
     /// A client asks the KV store by way of this broker.
-    Forward(Box<kv::Ask>, Reply<kv::Answer>),
+    Forward(Box<synod_kv::Ask>, Reply<synod_kv::Answer>),
     /// Another broker's process has ended, as it seems.
     Departed(NodeId, Incarnation),
 }

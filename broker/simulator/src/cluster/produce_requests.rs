@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{self, TryRecvError};
 use std::task::{Poll, Waker};
 
-use synod_node::partition::{AppendItem, AppendOutcome, AppendReply, AppendRequest};
-use synod_node::reply::Reply;
+use synod_cluster::reply::Reply;
+use synod_replica::partition::{AppendItem, AppendOutcome, AppendReply, AppendRequest};
 use synod_server::simulation::Admission;
 
 use crate::workloads::request::{Answered, Produce};

@@ -3,25 +3,25 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_cluster::config::{Config, GroupConfig};
+use synod_cluster::controller::ControllerContext;
+use synod_cluster::kafka_config::{ConfigView, SharedConfigs, StaticConfigs, Tiering, TopicConfig};
+use synod_cluster::limits::PARTITIONS_PER_TURN;
+use synod_cluster::metadata::SCHEMAS_TOPIC;
+use synod_cluster::metadata::{BrokerId, MetadataImage, TopicImage};
+use synod_groups::groups::{Coordinator, OFFSETS_TOPIC, Shown};
+use synod_groups::transactions::{self, TRANSACTIONS_TOPIC};
+use synod_kv::{KV_TOPIC, KvService};
 use synod_log::LogConfig;
 use synod_log::key::PartitionKey;
 use synod_log::random::Random;
-use synod_node::attached::AttachedKind;
-use synod_node::config::{Config, GroupConfig};
-use synod_node::controller::ControllerContext;
-use synod_node::groups::{Coordinator, OFFSETS_TOPIC, Shown};
-use synod_node::host::Kind;
-use synod_node::kafka_config::{ConfigView, SharedConfigs, StaticConfigs, Tiering, TopicConfig};
-use synod_node::kv::{KV_TOPIC, KvService};
-use synod_node::limits::PARTITIONS_PER_TURN;
-use synod_node::memory::Budgets;
-use synod_node::metadata::SCHEMAS_TOPIC;
-use synod_node::metadata::{BrokerId, MetadataImage, TopicImage};
-use synod_node::metadata_quorum::{METADATA_KEY, MetadataConfig};
-use synod_node::partition::{log_config, replica_config};
-use synod_node::shard::Configs;
-use synod_node::transactions::{self, TRANSACTIONS_TOPIC};
 use synod_paxos::{NodeId, ReplicaConfig};
+use synod_replica::attached::AttachedKind;
+use synod_replica::host::Kind;
+use synod_replica::memory::Budgets;
+use synod_replica::metadata_quorum::{METADATA_KEY, MetadataConfig};
+use synod_replica::partition::{log_config, replica_config};
+use synod_replica::shard::Configs;
 
 use crate::bugs::bug::Bug;
 use crate::checks::markers::Outgoing;
@@ -146,14 +146,14 @@ impl Setting {
         let statics = StaticConfigs::new(&self.config)
             .unwrap_or_else(|error| unreachable!("the settings are valid: {error}"));
         vec![
-            synod_node::queues::kind(
+            synod_queues::queues::kind(
                 BrokerId(1),
                 Arc::new(statics),
                 Budgets::default().queues,
                 PAGE_SIZE,
             ),
-            synod_node::deduplication::kind(Budgets::default().queues),
-            synod_node::schedule::kind(Budgets::default().schedules, None),
+            synod_queues::deduplication::kind(Budgets::default().queues),
+            synod_queues::schedule::kind(Budgets::default().schedules, None),
             synod_mirror::kind(self.mirror_reads.hub(broker)),
         ]
     }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_log::random::Random;
-use synod_node::device::{SyncKind, SyncSample, stall_time};
-use synod_node::shard::{Bottleneck, Shard, Sync};
+use synod_replica::device::{SyncKind, SyncSample, stall_time};
+use synod_replica::shard::{Bottleneck, Shard, Sync};
 
 use crate::agenda::{MS, Micros};
 

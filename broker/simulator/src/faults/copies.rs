@@ -12,8 +12,8 @@ use crate::agenda::{MS, Micros, SECOND};
 use crate::cluster::process::{Process, node};
 use crate::faults::fault_injection::Undo;
 use crate::world::{Event, World};
-use synod_node::metadata::BrokerId;
-use synod_node::metadata_quorum::METADATA_KEY;
+use synod_cluster::metadata::BrokerId;
+use synod_replica::metadata_quorum::METADATA_KEY;
 use synod_server::simulation::Mismatch;
 
 /// How long a broker runs on the copy, or tries to.

@@ -20,7 +20,7 @@ use crate::faults::plan::Corruption;
 use crate::invariants::s03_promises::ballot;
 use crate::workloads::compaction::is_compacted;
 use crate::world::World;
-use synod_node::metadata_quorum::METADATA_KEY;
+use synod_replica::metadata_quorum::METADATA_KEY;
 
 /// What a device corrupts at once.
 const SECTOR_SIZE: u64 = 512;

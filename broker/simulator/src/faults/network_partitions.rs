@@ -14,7 +14,7 @@ use crate::cluster::process::machine_of;
 use crate::cluster::process::node;
 use crate::options::Options;
 use crate::world::{World, is_ready};
-use synod_node::metadata_quorum::METADATA_KEY;
+use synod_replica::metadata_quorum::METADATA_KEY;
 
 /// Until then the cluster has formed, and everything has come to rest.
 const AT_REST: Micros = 10 * SECOND;

@@ -73,7 +73,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use synod_log::batch::BatchHeader;
 use synod_log::key::PartitionKey;
-use synod_node::metadata_quorum::METADATA_KEY;
+use synod_replica::metadata_quorum::METADATA_KEY;
 
 use self::s01_one_value::OneValue;
 use self::s02_one_leader::OneLeader;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use synod_log::batch::BatchHeader;
 use synod_log::key::PartitionKey;
-use synod_node::partition::Partition;
+use synod_replica::partition::Partition;
 
 use crate::checks::violation::{Checked, Violation, demand};
 

@@ -10,7 +10,7 @@ use super::s23_compaction::Compacted;
 use super::s25_deliveries::FIRST_PRODUCER_ID;
 use crate::checks::violation::{Checked, Violation, demand};
 use crate::workloads::transactions::Told;
-use synod_node::transactions::{Ended, Outcome, Phase, Producer, TransactionRecord};
+use synod_groups::transactions::{Ended, Outcome, Phase, Producer, TransactionRecord};
 
 const NAME: &str = "S11 transactions are whole";
 

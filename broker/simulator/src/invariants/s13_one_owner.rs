@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use crate::agenda::Micros;
 use crate::checks::violation::{Checked, demand};
-use synod_node::groups::Partition;
+use synod_groups::groups::Partition;
 
 pub(crate) const NAME: &str = "S13 one owner per partition";
 

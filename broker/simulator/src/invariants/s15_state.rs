@@ -12,9 +12,9 @@ use synod_wire::batch::Batches;
 
 use crate::checks::assignments::Chosen;
 use crate::checks::violation::{Checked, Violation, demand};
-use synod_node::metadata::{LEVEL, MetadataImage, MetadataRecord};
-use synod_node::metadata_quorum::decode;
-use synod_node::state_log::{StateError, StateMachine};
+use synod_cluster::metadata::{LEVEL, MetadataImage, MetadataRecord};
+use synod_cluster::state_log::{StateError, StateMachine};
+use synod_replica::metadata_quorum::decode;
 
 pub(crate) const NAME: &str = "S15 state matches its log";
 

@@ -10,7 +10,7 @@ use synod_log::transactions::AbortedTransaction;
 use synod_wire::batch::Batches;
 
 use crate::checks::violation::{Checked, Violation, demand};
-use synod_node::state_log::EncodedRecord;
+use synod_cluster::state_log::EncodedRecord;
 
 pub(crate) const NAME: &str = "S23 compaction keeps the last values";
 

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf, Bytes};
+use synod_groups::transactions::Outcome;
 use synod_log::batch::{Batch, Marker};
 use synod_log::key::PartitionKey;
-use synod_node::transactions::Outcome;
 
 use super::s23_compaction::Compacted;
 use crate::checks::violation::{Checked, Violation, demand};

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_log::transactions::AbortedTransaction;
-use synod_node::queues::{Ack, AckKind};
+use synod_queues::queues::{Ack, AckKind};
 use synod_wire::batch::{Batches, Record};
 
 use crate::agenda::{MS, Micros};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use synod_cluster::metadata::mirror::MirroredPartition;
+use synod_groups::groups::CommittedOffset;
 use synod_log::batch::Batch;
-use synod_node::groups::CommittedOffset;
-use synod_node::metadata::mirror::MirroredPartition;
 
 use crate::checks::violation::{Checked, Violation, demand};
 use crate::workloads::mirror::source::{FIRST_EPOCH, FIRST_TIMESTAMP, SourceLog, marker};

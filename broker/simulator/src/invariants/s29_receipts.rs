@@ -6,8 +6,8 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use synod_node::queues::Receipt;
-use synod_node::state_log::Now;
+use synod_cluster::state_log::Now;
+use synod_queues::queues::Receipt;
 use synod_wire::jobs::{Outcome, ReceiptError};
 
 use super::s26_queues::Log;

@@ -13,10 +13,10 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use synod_archive::format::{Contents, Data, SavedTopic, decode};
+use synod_cluster::metadata::archive::{Backup, Extent, Task};
+use synod_cluster::metadata::{MetadataImage, TopicId};
 use synod_log::{AbortedTransaction, Batch, Marker, PartitionKey};
-use synod_node::metadata::archive::{Backup, Extent, Task};
-use synod_node::metadata::{MetadataImage, TopicId};
-use synod_node::partition::{Position, RemoteSlice};
+use synod_replica::partition::{Position, RemoteSlice};
 
 use super::{Invariants, s23_compaction};
 use crate::agenda::Micros;

@@ -2,14 +2,14 @@
 
 use std::ops::Range;
 
+use synod_cluster::controller::request::{ChangeReplicas, NewReplicas, Operate};
+use synod_cluster::controller::{Ask, ControllerRequest};
+use synod_cluster::metadata::MetadataImage;
+use synod_cluster::metadata::cordon::REBALANCING;
+use synod_cluster::metadata::record::ConfigScope;
 use synod_log::key::PartitionKey;
-use synod_node::controller::request::{ChangeReplicas, NewReplicas, Operate};
-use synod_node::controller::{Ask, ControllerRequest};
-use synod_node::metadata::MetadataImage;
-use synod_node::metadata::cordon::REBALANCING;
-use synod_node::metadata::record::ConfigScope;
-use synod_node::metadata_quorum::METADATA_KEY;
 use synod_paxos::Role;
+use synod_replica::metadata_quorum::METADATA_KEY;
 use synod_wire::messages::operate_cluster::ClusterOperation;
 
 use super::run_scenario;

@@ -11,7 +11,7 @@ mod rollback;
 mod storage;
 
 use synod_log::key::PartitionKey;
-use synod_node::partition::Partition;
+use synod_replica::partition::Partition;
 
 use crate::agenda::{Micros, SECOND};
 use crate::options::Options;

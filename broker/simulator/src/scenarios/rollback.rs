@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use synod_log::key::PartitionKey;
 use synod_log::{Log, LogConfig};
-use synod_node::metadata_quorum::METADATA_KEY;
+use synod_replica::metadata_quorum::METADATA_KEY;
 
 use crate::agenda::SECOND;
 use crate::cluster::controller::Controller;

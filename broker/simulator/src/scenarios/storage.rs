@@ -1,10 +1,10 @@
 //! Scenarios with corrupt, trimmed, removed and restored logs.
 
+use synod_cluster::controller::Ask;
+use synod_cluster::controller::request::{ChangeReplicas, NewReplicas};
 use synod_log::batch::HEADER_SIZE;
 use synod_log::key::PartitionKey;
-use synod_node::controller::Ask;
-use synod_node::controller::request::{ChangeReplicas, NewReplicas};
-use synod_node::partition::Partition;
+use synod_replica::partition::Partition;
 
 use super::run_scenario;
 use crate::agenda::{MS, SECOND};

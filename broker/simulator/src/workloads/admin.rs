@@ -3,15 +3,15 @@
 
 use std::sync::mpsc::{self, TryRecvError};
 
-use synod_log::key::PartitionKey;
-use synod_node::controller::request::{
+use synod_cluster::controller::request::{
     ChangeReplicas, CreateTopics, NewReplicas, NewTopic, TopicRef,
 };
-use synod_node::controller::{Answer, Ask, ControllerRequest};
-use synod_node::groups::OFFSETS_TOPIC;
-use synod_node::metadata::TopicId;
-use synod_node::state_log::NotDone;
-use synod_node::transactions::TRANSACTIONS_TOPIC;
+use synod_cluster::controller::{Answer, Ask, ControllerRequest};
+use synod_cluster::metadata::TopicId;
+use synod_cluster::state_log::NotDone;
+use synod_groups::groups::OFFSETS_TOPIC;
+use synod_groups::transactions::TRANSACTIONS_TOPIC;
+use synod_log::key::PartitionKey;
 
 use crate::agenda::{MS, Micros, SECOND};
 use crate::cluster::process::Input;
@@ -30,7 +30,7 @@ use crate::workloads::schemas::SCHEMAS_KEY;
 use crate::workloads::transactions::{self, DATA_ID, DATA_TOPIC, STATE_ID, is_transacted};
 use crate::workloads::undelete::is_stand_in;
 use crate::world::{Event, World};
-use synod_node::metadata::SCHEMAS_TOPIC;
+use synod_cluster::metadata::SCHEMAS_TOPIC;
 
 /// How often the administrator looks at what became of its requests.
 const INTERVAL: Micros = 50 * MS;

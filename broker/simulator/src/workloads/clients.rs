@@ -19,7 +19,7 @@ use crate::options::Options;
 use crate::workloads::request::{Answered, Produce, is_definite};
 use crate::world::{Event, World, budget_share};
 use synod_log::random::Random;
-use synod_node::partition::{Acks, AppendError, Appended};
+use synod_replica::partition::{Acks, AppendError, Appended};
 use synod_server::simulation::BudgetShare;
 
 /// After this long a producer takes a request for lost.

@@ -10,8 +10,8 @@ use crate::agenda::{MS, Micros, SECOND};
 use crate::checks::violation::Checked;
 use crate::workloads::groups::Route;
 use crate::world::{Event, World};
-use synod_node::groups::request::{ModernHeartbeat, Reconciled};
-use synod_node::groups::{GroupError, GroupRequest, GroupType, Partition};
+use synod_groups::groups::request::{ModernHeartbeat, Reconciled};
+use synod_groups::groups::{GroupError, GroupRequest, GroupType, Partition};
 
 pub(crate) const CONSUMERS: usize = 3;
 

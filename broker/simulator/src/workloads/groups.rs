@@ -12,10 +12,12 @@ use crate::cluster::process::Input;
 use crate::cluster::process::machine_of;
 use crate::workloads::consumer_groups::{CONSUMERS, Consumer};
 use crate::world::{Event, World};
-use synod_node::groups::request::{
+use synod_groups::groups::request::{
     Claim, Commit, Fetch, Fetched, Join, JoinAnswer, Protocol, Reply, Sync, Synced,
 };
-use synod_node::groups::{CommittedOffset, GroupError, GroupRequest, TopicPartition, partition_of};
+use synod_groups::groups::{
+    CommittedOffset, GroupError, GroupRequest, TopicPartition, partition_of,
+};
 
 /// The topic that has the groups' logs.
 pub(crate) const OFFSETS_ID: [u8; 16] = *b"committed offset";

@@ -4,11 +4,11 @@
 use std::sync::Arc;
 use std::sync::mpsc::{self, TryRecvError};
 
+use synod_cluster::reply::Reply;
 use synod_log::batch::{Batch, Marker};
 use synod_log::key::PartitionKey;
 use synod_log::random::Random;
-use synod_node::partition::{AppendError, AppendItem, AppendOutcome, PartitionView, Verified};
-use synod_node::reply::Reply;
+use synod_replica::partition::{AppendError, AppendItem, AppendOutcome, PartitionView, Verified};
 use synod_wire::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
 
 use crate::agenda::{MS, Micros};

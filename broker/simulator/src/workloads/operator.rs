@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use synod_cluster::controller::request::Operate;
+use synod_cluster::controller::{Ask, ControllerRequest};
+use synod_cluster::metadata::{BrokerId, GROWTH_LEVEL, LEVEL};
 use synod_log::MemoryStorage;
-use synod_node::controller::request::Operate;
-use synod_node::controller::{Ask, ControllerRequest};
-use synod_node::metadata::{BrokerId, GROWTH_LEVEL, LEVEL};
 use synod_wire::messages::operate_cluster::ClusterOperation as Operation;
 
 use crate::agenda::{MS, SECOND};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use synod_log::batch::Batch;
 use synod_log::key::PartitionKey;
 
-use synod_node::partition::{Acks, AppendError, AppendOutcome};
+use synod_replica::partition::{Acks, AppendError, AppendOutcome};
 use synod_server::simulation::BudgetShare;
 
 /// One attempt to have a batch appended.

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use synod_cluster::controller::Ask;
+use synod_cluster::controller::request::TopicRef;
+use synod_cluster::metadata::{QUEUE_LEVEL, TopicId};
 use synod_log::key::PartitionKey;
 use synod_log::random::Random;
-use synod_node::controller::Ask;
-use synod_node::controller::request::TopicRef;
-use synod_node::metadata::{QUEUE_LEVEL, TopicId};
-use synod_node::partition::PartitionView;
+use synod_replica::partition::PartitionView;
 use synod_wire::Str;
 use synod_wire::schedule::{DELAY, DELIVER_AT, SCHEDULE_ID, TARGET};
 

@@ -16,14 +16,14 @@ use crate::agenda::{MS, Micros, SECOND};
 use crate::cluster::process::Input;
 use crate::cluster::process::machine_of;
 use crate::world::{Event, World, budget_share};
-use synod_log::random::Random;
-use synod_node::groups::{TopicPartition, partition_of};
-use synod_node::partition::{
-    Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, Verified,
-};
-use synod_node::reply::Reply;
-use synod_node::transactions::{
+use synod_cluster::reply::Reply;
+use synod_groups::groups::{TopicPartition, partition_of};
+use synod_groups::transactions::{
     End, Ended, Init, Next, Outcome, Producer, TransactionError, TransactionRequest, Verification,
+};
+use synod_log::random::Random;
+use synod_replica::partition::{
+    Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, Verified,
 };
 
 /// The topic that has the coordinators' logs.

@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use synod_node::controller::Ask;
-use synod_node::controller::queues::{QueueDeletion, QueueRequest};
-use synod_node::controller::request::TopicRef;
-use synod_node::metadata::record::UNDELETE_LEVEL;
-use synod_node::metadata::{DEFINITION_LEVEL, TopicImage, is_internal};
+use synod_cluster::controller::Ask;
+use synod_cluster::controller::queues::{QueueDeletion, QueueRequest};
+use synod_cluster::controller::request::TopicRef;
+use synod_cluster::metadata::record::UNDELETE_LEVEL;
+use synod_cluster::metadata::{DEFINITION_LEVEL, TopicImage, is_internal};
 use synod_wire::queues::DeletionScope;
 
 use crate::agenda::{MS, SECOND};

@@ -7,10 +7,10 @@ use std::fmt::Write as _;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use synod_cluster::metadata::TopicId;
 use synod_log::check::{DirReport, Problem, check_dir};
 use synod_log::journal::JournalStore;
 use synod_log::{DataDir, OsStorage, PartitionDurable, PartitionKey, Storage};
-use synod_node::metadata::TopicId;
 
 /// Name of the directory, in a data directory, that holds one directory per partition.
 const PARTITIONS: &str = "partitions";

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use synod_log::key::PartitionKey;
 use synod_wire::batch::Batch;
 
-use synod_node::metadata::image::Salvage;
-use synod_node::metadata::{MetadataImage, MetadataRecord, named, note_name};
-use synod_node::metadata_quorum::METADATA_KEY;
-use synod_node::state_log::batches;
+use synod_cluster::metadata::image::Salvage;
+use synod_cluster::metadata::{MetadataImage, MetadataRecord, named, note_name};
+use synod_cluster::state_log::batches;
+use synod_replica::metadata_quorum::METADATA_KEY;
 
 /// Learns the names of the partitions whose directories stand in `partitions`. What cannot be read
 /// is left out: those partitions are shown by their ids. Returns the metadata that could be read.

@@ -1,6 +1,6 @@
 //! The `KAFKA_*` variables of Kafka's container images.
 
-use synod_node::kafka_config::config_key::list_items;
+use synod_cluster::kafka_config::config_key::list_items;
 
 use super::keys::{is_key, split_listener};
 use super::table::position;

@@ -1,6 +1,6 @@
 //! Translates keys one by one, and chooses among those for the same setting as Kafka does.
 
-use synod_node::kafka_config::config_key::ConfigKey;
+use synod_cluster::kafka_config::config_key::ConfigKey;
 
 use super::Status::{Ignored, NotNeeded, Overridden, Translated, Unresolved};
 use super::ranges::nearest_supported;

@@ -3,7 +3,7 @@
 //! Kafka's controller listener becomes the peer port. A node without the controller role joins the
 //! voters. One without the broker role is a drained broker that clients cannot reach.
 
-use synod_node::kafka_config::config_key::list_items;
+use synod_cluster::kafka_config::config_key::list_items;
 use synod_wire::security::Protocol;
 
 use super::Status::{Ignored, NotNeeded, Translated, Unresolved};

@@ -3,7 +3,7 @@
 //! Such values mostly stand for "unlimited" or "never", so the nearest supported value replaces
 //! them. No setting that shortens the life of data belongs here.
 
-use synod_node::limits::FRAME_SIZE_CEILING;
+use synod_cluster::limits::FRAME_SIZE_CEILING;
 
 const KIB: i64 = 1 << 10;
 const GIB: i64 = 1 << 30;

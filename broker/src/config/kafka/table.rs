@@ -4,10 +4,10 @@
 //! [`rule`] takes them from the tables that the broker already has for them.
 
 use Rule::{Guard, Ignored, IgnoredUnless, Limit, Node, NotNeeded, Password, Same, Time};
-use synod_node::kafka_config::config_key::{ConfigKey, Effect};
-use synod_node::kafka_config::group_config_table::group_broker_keys;
-use synod_node::kafka_config::topic_config_table::TOPIC_KEYS;
-use synod_node::limits::DECOMPRESSED_SIZE;
+use synod_cluster::kafka_config::config_key::{ConfigKey, Effect};
+use synod_cluster::kafka_config::group_config_table::group_broker_keys;
+use synod_cluster::kafka_config::topic_config_table::TOPIC_KEYS;
+use synod_cluster::limits::DECOMPRESSED_SIZE;
 
 use crate::config::aliases::KAFKA_KEYS;
 use crate::config::error::edit_distance;

@@ -406,7 +406,7 @@ fn both_ends_of_kafkas_ranges_are_accepted() {
     ] {
         for value in [least, greatest] {
             let config = imported(&format!("{key}={value}"));
-            synod_node::kafka_config::StaticConfigs::new(&config).expect(key);
+            synod_cluster::kafka_config::StaticConfigs::new(&config).expect(key);
             load(&image(&format!("KAFKA_{}={value}", key.replace('.', "_").to_uppercase())));
         }
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use synod_node::metadata::TopicImage;
+use synod_cluster::metadata::TopicImage;
 use synod_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResult,
 };
@@ -288,7 +288,7 @@ async fn rejected_resources_do_not_shift_the_results_of_others() {
         };
         call(context, handler, 2, request).await;
         let mut own = context.image().topic("a").unwrap().configs.clone();
-        own.remove(synod_node::metadata::replication_factor::WANTED_REPLICAS);
+        own.remove(synod_cluster::metadata::replication_factor::WANTED_REPLICAS);
         assert_eq!(own.iter().collect::<Vec<_>>(), [(&"retention.ms".into(), &"3".into())]);
     })
     .await;

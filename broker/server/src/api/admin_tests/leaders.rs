@@ -1,6 +1,6 @@
 //! Lost brokers and leaders, as clients see them.
 
-use synod_node::controller::request::ShutDown;
+use synod_cluster::controller::request::ShutDown;
 use synod_wire::ErrorCode;
 use synod_wire::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest,

@@ -1,6 +1,6 @@
 //! Tests of Metadata, DescribeCluster and several smaller APIs.
 
-use synod_node::metadata::TRANSACTION_LEVEL;
+use synod_cluster::metadata::TRANSACTION_LEVEL;
 use synod_wire::messages::api_versions::ApiVersionsRequest;
 use synod_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use synod_wire::messages::describe_log_dirs::{

@@ -1,6 +1,6 @@
 //! CreateTopics, DeleteTopics, CreatePartitions.
 
-use synod_node::limits::TOPICS_PER_CHANGE;
+use synod_cluster::limits::TOPICS_PER_CHANGE;
 use synod_wire::messages::create_partitions::{
     CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsResponse,
     CreatePartitionsTopic,

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use serde_json::json;
-use synod_node::groups::{Cause, CompletedRebalance};
+use synod_groups::groups::{Cause, CompletedRebalance};
 use synod_wire::ApiKey;
 use synod_wire::security::ResourceType;
 

@@ -1,7 +1,7 @@
 //! AlterPartitionReassignments: changes the replicas of partitions. The response is sent once the
 //! reassignment is decided; the data is copied afterwards.
 
-use synod_node::controller::request::{ChangeReplicas, NewReplicas};
+use synod_cluster::controller::request::{ChangeReplicas, NewReplicas};
 use synod_wire::RequestHeader;
 use synod_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,

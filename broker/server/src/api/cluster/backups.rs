@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_archive::Fault;
-use synod_node::controller::Ask;
-use synod_node::controller::archive::ArchiveRequest;
+use synod_cluster::controller::Ask;
+use synod_cluster::controller::archive::ArchiveRequest;
 use synod_wire::ErrorCode;
 use synod_wire::backup::BackupCommand;
 

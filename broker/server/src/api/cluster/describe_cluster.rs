@@ -1,9 +1,9 @@
 //! DescribeCluster: the brokers, for tools.
 
 use serde::Serialize;
-use synod_node::metadata::MetadataImage;
-use synod_node::metadata::image::BrokerImage;
-use synod_node::metadata::record::Listener;
+use synod_cluster::metadata::MetadataImage;
+use synod_cluster::metadata::image::BrokerImage;
+use synod_cluster::metadata::record::Listener;
 use synod_wire::messages::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
 };

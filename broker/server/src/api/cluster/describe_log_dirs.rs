@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 
 use serde::Serialize;
+use synod_cluster::metadata::{TopicId, TopicImage};
 use synod_log::key::PartitionKey;
-use synod_node::metadata::{TopicId, TopicImage};
-use synod_node::metadata_quorum::METADATA_KEY;
-use synod_node::partition::ReplicaStatus;
+use synod_replica::metadata_quorum::METADATA_KEY;
+use synod_replica::partition::ReplicaStatus;
 use synod_wire::health::MetadataFault;
 use synod_wire::messages::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsPartition, DescribeLogDirsRequest,

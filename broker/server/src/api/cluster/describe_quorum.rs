@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use synod_node::metadata::{BrokerId, METADATA_TOPIC, Membership, MetadataImage, record};
+use synod_cluster::metadata::{BrokerId, METADATA_TOPIC, Membership, MetadataImage, record};
 use synod_wire::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, Listener, Node, PartitionResponse, ReplicaState,
     TopicRequest, TopicResponse,

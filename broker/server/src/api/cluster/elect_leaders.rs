@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use synod_cluster::controller::request::{ElectLeaders, ElectionOutcome};
+use synod_cluster::metadata::{AdminError, BrokerId, MetadataImage, TopicId};
 use synod_log::key::PartitionKey;
-use synod_node::controller::request::{ElectLeaders, ElectionOutcome};
-use synod_node::metadata::{AdminError, BrokerId, MetadataImage, TopicId};
 use synod_wire::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
 };

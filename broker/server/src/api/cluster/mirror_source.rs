@@ -2,9 +2,9 @@
 
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
-use synod_node::groups::partition_state::{PartitionState, SCHEDULE_GROUP};
-use synod_node::metadata::TopicImage;
-use synod_node::{queues, schedule};
+use synod_cluster::metadata::TopicImage;
+use synod_groups::groups::partition_state::{PartitionState, SCHEDULE_GROUP};
+use synod_queues::{queues, schedule};
 use synod_wire::jobs::{JobError, Queue};
 use synod_wire::mirror::SourceQuery;
 

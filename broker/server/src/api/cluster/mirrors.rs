@@ -1,10 +1,10 @@
 //! The commands about mirrors in OperateCluster.
 
 use bytes::Bytes;
-use synod_node::controller::mirrors::fingerprint;
-use synod_node::controller::request::SecurityItem;
-use synod_node::security::Change;
-use synod_node::text::shown;
+use synod_cluster::controller::mirrors::fingerprint;
+use synod_cluster::controller::request::SecurityItem;
+use synod_cluster::security::Change;
+use synod_cluster::text::shown;
 use synod_wire::ErrorCode;
 use synod_wire::mirror::{MirrorCommand, MirrorOperation, MirrorStatus};
 use synod_wire::security::ScramCredential;

@@ -1,8 +1,8 @@
 //! Requests that change the cluster itself: Synod's own, and Kafka's UpdateFeatures (57),
 //! UnregisterBroker (64), AddRaftVoter (80) and RemoveRaftVoter (81).
 
-use synod_node::controller::request::Operate;
-use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
+use synod_cluster::controller::request::Operate;
+use synod_cluster::metadata::{BrokerId, MetadataImage, TopicId};
 use synod_wire::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
 use synod_wire::messages::operate_cluster::{ClusterOperation, Outlook, VERSION_FEATURE};
 use synod_wire::messages::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};

@@ -1,10 +1,10 @@
 //! AlterConfigs, which replaces all of a resource's settings, and IncrementalAlterConfigs.
 
-use synod_node::controller::request::{
+use synod_cluster::controller::request::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, ResourceChange,
 };
-use synod_node::metadata::cordon::{DRAINED, is_operation};
-use synod_node::metadata::{AdminError, AdminErrorKind, BrokerId};
+use synod_cluster::metadata::cordon::{DRAINED, is_operation};
+use synod_cluster::metadata::{AdminError, AdminErrorKind, BrokerId};
 use synod_wire::messages::{alter_configs as replacing, incremental_alter_configs as incremental};
 use synod_wire::{ApiKey, ErrorCode, RequestHeader, Str};
 
@@ -185,7 +185,7 @@ fn resource_change(
 
 /// The broker of that id. As a rule a broker's settings are changed at that broker.
 fn broker_id(
-    image: &synod_node::metadata::MetadataImage,
+    image: &synod_cluster::metadata::MetadataImage,
     name: &str,
     expected: Option<BrokerId>,
 ) -> Result<BrokerId, AdminError> {

@@ -8,8 +8,8 @@ use synod_wire::messages::describe_configs::{
 };
 use synod_wire::security::ResourceType;
 
-use synod_node::kafka_config::config_key::ConfigType;
-use synod_node::kafka_config::config_view::{ConfigSource, ConfigSynonym, Effective};
+use synod_cluster::kafka_config::config_key::ConfigType;
+use synod_cluster::kafka_config::config_view::{ConfigSource, ConfigSynonym, Effective};
 
 /// Resource types of the configuration requests.
 pub(crate) const TOPIC: i8 = 2;

@@ -1,12 +1,12 @@
 //! Permissions for the settings that make the broker copy records: `schedule.target`, and a share
 //! group's dead letters. The client must be allowed to make the same copy itself.
 
-use synod_node::controller::request::{ConfigOperation, ConfigResource, ResourceChange};
-use synod_node::groups::OFFSETS_TOPIC;
-use synod_node::groups::partition_state::ReadTopics;
-use synod_node::kafka_config::group_config_table::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
-use synod_node::metadata::record::STATUS_LEVEL;
-use synod_node::metadata::{TopicId, TopicImage, is_internal};
+use synod_cluster::controller::request::{ConfigOperation, ConfigResource, ResourceChange};
+use synod_cluster::kafka_config::group_config_table::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
+use synod_cluster::metadata::record::STATUS_LEVEL;
+use synod_cluster::metadata::{TopicId, TopicImage, is_internal};
+use synod_groups::groups::OFFSETS_TOPIC;
+use synod_groups::groups::partition_state::ReadTopics;
 use synod_wire::ErrorCode;
 use synod_wire::schedule::TARGET;
 use synod_wire::security::Operation::{Read, Write};

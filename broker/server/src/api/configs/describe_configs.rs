@@ -1,14 +1,14 @@
 //! DescribeConfigs of topics, groups, brokers and the broker's log levels.
 
-use synod_node::config::Config;
-use synod_node::controller::validate_topic_name;
-use synod_node::kafka_config::ConfigView;
-use synod_node::kafka_config::broker_config_table::BrokerKey;
-use synod_node::kafka_config::config_key::ConfigType;
-use synod_node::kafka_config::config_view::ConfigSource;
-use synod_node::kafka_config::group_config_table::group_keys;
-use synod_node::kafka_config::topic_config_table::{EXTRA_TOPIC_KEYS, TOPIC_KEYS};
-use synod_node::metadata::{AdminError, AdminErrorKind};
+use synod_cluster::config::Config;
+use synod_cluster::controller::validate_topic_name;
+use synod_cluster::kafka_config::ConfigView;
+use synod_cluster::kafka_config::broker_config_table::BrokerKey;
+use synod_cluster::kafka_config::config_key::ConfigType;
+use synod_cluster::kafka_config::config_view::ConfigSource;
+use synod_cluster::kafka_config::group_config_table::group_keys;
+use synod_cluster::kafka_config::topic_config_table::{EXTRA_TOPIC_KEYS, TOPIC_KEYS};
+use synod_cluster::metadata::{AdminError, AdminErrorKind};
 use synod_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
     DescribeConfigsResponse, DescribeConfigsResult,

@@ -1,6 +1,6 @@
 //! ListConfigResources: the resources that have configs.
 
-use synod_node::metadata::MetadataImage;
+use synod_cluster::metadata::MetadataImage;
 use synod_wire::messages::list_config_resources::{
     ConfigResource, ListConfigResourcesRequest, ListConfigResourcesResponse,
 };

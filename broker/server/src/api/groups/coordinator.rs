@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use synod_node::groups::partition_state::is_reserved;
-use synod_node::groups::request::Reply;
-use synod_node::groups::{GroupError, GroupRequest, OFFSETS_TOPIC};
-use synod_node::metadata::TopicId;
-pub(crate) use synod_node::metadata::internal_topics::coordinator_key as partition_key;
-use synod_node::partition::PartitionView;
-use synod_node::shard::ShardRequest;
-use synod_node::state_log::Request;
+use synod_cluster::metadata::TopicId;
+pub(crate) use synod_cluster::metadata::internal_topics::coordinator_key as partition_key;
+use synod_cluster::state_log::Request;
+use synod_groups::groups::partition_state::is_reserved;
+use synod_groups::groups::request::Reply;
+use synod_groups::groups::{GroupError, GroupRequest, OFFSETS_TOPIC};
+use synod_replica::partition::PartitionView;
+use synod_replica::shard::ShardRequest;
 use synod_wire::{ErrorCode, Str};
 
 use crate::api::error_codes::of_group_error;

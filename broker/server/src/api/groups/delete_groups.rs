@@ -3,7 +3,7 @@
 //! A queue cannot do without its group, so it is deleted as well. Its topics and configs stay.
 
 use futures_util::stream::{self, StreamExt};
-use synod_node::groups::GroupRequest;
+use synod_groups::groups::GroupRequest;
 use synod_wire::jobs::JobError;
 use synod_wire::messages::delete_groups::{
     DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,

@@ -1,7 +1,7 @@
 //! DescribeGroups (15): groups with their members.
 
 use futures_util::stream::{self, StreamExt};
-use synod_node::groups::GroupRequest;
+use synod_groups::groups::GroupRequest;
 use synod_wire::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
 };

@@ -2,10 +2,10 @@
 //!
 //! The first request creates the internal topic that holds the coordinators' logs.
 
-use synod_node::groups::OFFSETS_TOPIC;
-use synod_node::metadata::image::BrokerImage;
-use synod_node::metadata::{MetadataImage, TopicId};
-use synod_node::transactions::TRANSACTIONS_TOPIC;
+use synod_cluster::metadata::image::BrokerImage;
+use synod_cluster::metadata::{MetadataImage, TopicId};
+use synod_groups::groups::OFFSETS_TOPIC;
+use synod_groups::transactions::TRANSACTIONS_TOPIC;
 use synod_wire::messages::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
 };

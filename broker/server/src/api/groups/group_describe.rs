@@ -1,7 +1,7 @@
 //! ConsumerGroupDescribe (69) and ShareGroupDescribe (77): groups with their members.
 
 use futures_util::stream::{self, StreamExt};
-use synod_node::groups::{GroupRequest, GroupType, ModernGroup};
+use synod_groups::groups::{GroupRequest, GroupType, ModernGroup};
 use synod_wire::messages::consumer_group_describe::{
     Assignment, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedGroup,
     Member, TopicPartitions,

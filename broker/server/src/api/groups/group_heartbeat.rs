@@ -1,9 +1,9 @@
 //! ConsumerGroupHeartbeat (68) and ShareGroupHeartbeat (76): joins a consumer group (KIP-848) or a
 //! share group (KIP-932), stays in it or leaves it.
 
-use synod_node::groups::request::ModernHeartbeat;
-use synod_node::groups::{ASSIGNORS, GroupError, GroupRequest, GroupType};
-use synod_node::metadata::QUEUE_LEVEL;
+use synod_cluster::metadata::QUEUE_LEVEL;
+use synod_groups::groups::request::ModernHeartbeat;
+use synod_groups::groups::{ASSIGNORS, GroupError, GroupRequest, GroupType};
 use synod_wire::messages::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };

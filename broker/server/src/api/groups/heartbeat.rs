@@ -1,7 +1,7 @@
 //! Heartbeat (12): keeps a group member's session alive.
 
-use synod_node::groups::GroupRequest;
-use synod_node::groups::request::Claim;
+use synod_groups::groups::GroupRequest;
+use synod_groups::groups::request::Claim;
 use synod_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 use synod_wire::security::ResourceType::Group;
 use synod_wire::{ErrorCode, RequestHeader};

@@ -1,8 +1,8 @@
 //! JoinGroup (11): joins a group, or joins it again for the next generation.
 
 use bytes::Bytes;
-use synod_node::groups::GroupRequest;
-use synod_node::groups::request::{Join, JoinAnswer, Protocol};
+use synod_groups::groups::GroupRequest;
+use synod_groups::groups::request::{Join, JoinAnswer, Protocol};
 use synod_wire::messages::join_group::{
     JoinGroupRequest, JoinGroupResponse, JoinGroupResponseMember,
 };

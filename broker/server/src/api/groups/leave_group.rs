@@ -1,7 +1,7 @@
 //! LeaveGroup (13): removes members from a group.
 
-use synod_node::groups::GroupRequest;
-use synod_node::groups::request::Leave;
+use synod_groups::groups::GroupRequest;
+use synod_groups::groups::request::Leave;
 use synod_wire::messages::leave_group::{
     LeaveGroupRequest, LeaveGroupResponse, MemberIdentity, MemberResponse,
 };

@@ -1,8 +1,8 @@
 //! ListGroups (16): the groups that this broker coordinates.
 
 use futures_util::future::join_all;
-use synod_node::groups::request::Listed;
-use synod_node::groups::{GroupError, GroupRequest, OFFSETS_TOPIC};
+use synod_groups::groups::request::Listed;
+use synod_groups::groups::{GroupError, GroupRequest, OFFSETS_TOPIC};
 use synod_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
 use synod_wire::security::ResourceType::Group;
 use synod_wire::{RequestHeader, Str};

@@ -1,8 +1,8 @@
 //! OffsetCommit (8): commits offsets of a group.
 
-use synod_node::groups::request::{Claim, Commit};
-use synod_node::groups::{CommittedOffset, GroupRequest, TopicPartition};
-use synod_node::metadata::{MetadataImage, TopicId};
+use synod_cluster::metadata::{MetadataImage, TopicId};
+use synod_groups::groups::request::{Claim, Commit};
+use synod_groups::groups::{CommittedOffset, GroupRequest, TopicPartition};
 use synod_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestTopic, OffsetCommitResponse,
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,

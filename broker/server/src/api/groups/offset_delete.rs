@@ -1,7 +1,7 @@
 //! OffsetDelete (47): deletes offsets that a group committed.
 
-use synod_node::groups::request::Forget;
-use synod_node::groups::{GroupRequest, TopicPartition};
+use synod_groups::groups::request::Forget;
+use synod_groups::groups::{GroupRequest, TopicPartition};
 use synod_wire::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition,
     OffsetDeleteResponseTopic,

@@ -1,9 +1,9 @@
 //! OffsetFetch (9): committed offsets of groups.
 
 use futures_util::stream::{self, StreamExt};
-use synod_node::groups::request::{Fetch, Fetched};
-use synod_node::groups::{GroupRequest, TopicPartition};
-use synod_node::metadata::MetadataImage;
+use synod_cluster::metadata::MetadataImage;
+use synod_groups::groups::request::{Fetch, Fetched};
+use synod_groups::groups::{GroupRequest, TopicPartition};
 use synod_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,

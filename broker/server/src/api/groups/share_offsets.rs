@@ -9,13 +9,13 @@ use describing::{
     DescribeShareGroupOffsetsResponseTopic as DescribedTopic,
 };
 use futures_util::stream::{self, StreamExt};
-use synod_log::key::PartitionKey;
-use synod_node::groups::partition_state::{
+use synod_cluster::metadata::{MetadataImage, TopicId};
+use synod_groups::groups::partition_state::{
     PartitionState, ReadOffsets, StateChange, StateCounts, StateRequest, States,
 };
-use synod_node::groups::request::Reply;
-use synod_node::groups::{GroupError, GroupRequest};
-use synod_node::metadata::{MetadataImage, TopicId};
+use synod_groups::groups::request::Reply;
+use synod_groups::groups::{GroupError, GroupRequest};
+use synod_log::key::PartitionKey;
 use synod_wire::messages::{
     alter_share_group_offsets as altering, delete_share_group_offsets as deleting,
     describe_share_group_offsets as describing,

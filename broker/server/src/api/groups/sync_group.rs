@@ -1,8 +1,8 @@
 //! SyncGroup (14): fetches a member's assignment; the group leader supplies all assignments.
 
 use bytes::Bytes;
-use synod_node::groups::GroupRequest;
-use synod_node::groups::request::{Claim, Sync};
+use synod_groups::groups::GroupRequest;
+use synod_groups::groups::request::{Claim, Sync};
 use synod_wire::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 use synod_wire::security::ResourceType::Group;
 use synod_wire::{ErrorCode, RequestHeader, Str};

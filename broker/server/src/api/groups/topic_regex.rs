@@ -1,8 +1,8 @@
 //! Regular expressions in the subscriptions of consumer groups.
 
 use regex_lite::{Regex, RegexBuilder};
-use synod_node::groups::GroupRequest;
-use synod_node::groups::request::Resolution;
+use synod_groups::groups::GroupRequest;
+use synod_groups::groups::request::Resolution;
 use synod_wire::security::ResourceType::Topic;
 use synod_wire::{Str, re2};
 

@@ -1,13 +1,13 @@
 //! Creates and changes queues, for the command line and for the SQS API.
 
 use serde_json::{Value, json};
-use synod_node::controller::Ask;
-use synod_node::controller::dispatch::Answer;
-use synod_node::controller::queues::{QueueRequest, older_requests};
-use synod_node::groups::partition_state::GroupUse;
-use synod_node::kafka_config::group_config_table::{MAX_AGE, OFFSET_RESET};
-use synod_node::metadata::{AdminError, DEFINITION_LEVEL};
-use synod_node::text::shown;
+use synod_cluster::controller::Ask;
+use synod_cluster::controller::dispatch::Answer;
+use synod_cluster::controller::queues::{QueueRequest, older_requests};
+use synod_cluster::kafka_config::group_config_table::{MAX_AGE, OFFSET_RESET};
+use synod_cluster::metadata::{AdminError, DEFINITION_LEVEL};
+use synod_cluster::text::shown;
+use synod_groups::groups::partition_state::GroupUse;
 use synod_wire::jobs::JobError;
 use synod_wire::queues::{QueueChange, QueueCommand};
 use synod_wire::{ErrorCode, RequestHeader};

@@ -1,11 +1,11 @@
 //! Deletes and restores queues.
 
-use synod_node::controller::queues::{
+use synod_cluster::controller::queues::{
     QueueDeletion, QueueRequest, deletable_topics, restored_with,
 };
-use synod_node::groups::partition_state::{DropStates, GroupUse};
-use synod_node::metadata::{DEFINITION_LEVEL, TopicId};
-use synod_node::text::shown;
+use synod_cluster::metadata::{DEFINITION_LEVEL, TopicId};
+use synod_cluster::text::shown;
+use synod_groups::groups::partition_state::{DropStates, GroupUse};
 use synod_wire::jobs::JobError;
 use synod_wire::queues::DeletionScope;
 use synod_wire::security::Operation::{AlterConfigs, Delete};

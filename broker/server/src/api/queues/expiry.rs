@@ -1,9 +1,9 @@
 //! Ends the jobs that are older than their queue's maximum age, also while no worker fetches.
 
+use synod_cluster::kafka_config::ShareSettings;
+use synod_cluster::metadata::{DEFINITION_LEVEL, TopicId};
 use synod_log::key::PartitionKey;
-use synod_node::kafka_config::ShareSettings;
-use synod_node::metadata::{DEFINITION_LEVEL, TopicId};
-use synod_node::queues::{Change, FindTime, Update};
+use synod_queues::queues::{Change, FindTime, Update};
 use synod_wire::jobs::JobError;
 
 use super::leader;

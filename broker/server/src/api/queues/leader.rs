@@ -5,14 +5,14 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_log::key::PartitionKey;
-use synod_node::calls::{Call, CallError};
-use synod_node::groups::partition_state::{
+use synod_cluster::metadata::{TopicId, named};
+use synod_groups::groups::partition_state::{
     GroupUse, PartitionState, PeekState, ReadOffsets, ReadUse, StateKey,
 };
-use synod_node::metadata::{TopicId, named};
-use synod_node::queues::{QueueError, Summary, Update, Updated};
-use synod_node::schedule::CountPending;
+use synod_log::key::PartitionKey;
+use synod_queues::queues::{QueueError, Summary, Update, Updated};
+use synod_queues::schedule::CountPending;
+use synod_replica::calls::{Call, CallError};
 use synod_wire::jobs::{JobError, ReceiptError};
 use tokio::time::{Instant, sleep};
 

@@ -1,8 +1,8 @@
 //! Keeps the jobs of one key in one partition while any of them is unfinished.
 
-use synod_node::kafka_config::ShareSettings;
-use synod_node::metadata::{AdminError, AdminErrorKind};
-use synod_node::text::shown;
+use synod_cluster::kafka_config::ShareSettings;
+use synod_cluster::metadata::{AdminError, AdminErrorKind};
+use synod_cluster::text::shown;
 
 use super::{progress, target};
 use crate::broker::Broker;

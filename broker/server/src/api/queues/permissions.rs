@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use synod_node::kafka_config::group_config_table::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
-use synod_node::kafka_config::topic_config_table::DEAD_LETTERS_ENABLE;
+use synod_cluster::kafka_config::group_config_table::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
+use synod_cluster::kafka_config::topic_config_table::DEAD_LETTERS_ENABLE;
 use synod_wire::jobs::JobError;
 use synod_wire::queues::{Creation, QueueChange, default_dead_letter_topic};
 use synod_wire::schedule::TARGET;

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
+use synod_cluster::kafka_config::OffsetReset;
+use synod_cluster::metadata::queue::{DeletedQueue, Progress};
+use synod_cluster::metadata::{TopicId, TopicImage};
 use synod_log::key::PartitionKey;
-use synod_node::kafka_config::OffsetReset;
-use synod_node::metadata::queue::{DeletedQueue, Progress};
-use synod_node::metadata::{TopicId, TopicImage};
-use synod_node::queues::{Change, Summary, Update};
+use synod_queues::queues::{Change, Summary, Update};
 use synod_wire::jobs::JobError;
 
 use super::leader;

@@ -1,7 +1,7 @@
 //! Describes the definitions and the recent workers of queues.
 
-use synod_node::metadata::MetadataImage;
-use synod_node::metadata::queue::QueueImage;
+use synod_cluster::metadata::MetadataImage;
+use synod_cluster::metadata::queue::QueueImage;
 use synod_wire::jobs::JobError;
 use synod_wire::queues::{QueueDescription, QueueTopic, RecentWorker, TopicRole};
 use synod_wire::security::Operation::{Describe, DescribeConfigs, Write};

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use synod_cluster::metadata::queue::QueueImage;
+use synod_cluster::metadata::{JOB_LEVEL, MetadataImage, TopicImage, is_internal};
+use synod_groups::groups::partition_state::is_reserved;
 use synod_log::key::PartitionKey;
-use synod_node::groups::partition_state::is_reserved;
-use synod_node::metadata::queue::QueueImage;
-use synod_node::metadata::{JOB_LEVEL, MetadataImage, TopicImage, is_internal};
 use synod_wire::jobs::{JobError, Queue};
 use synod_wire::security::Operation::{Delete, Describe, Read, Write};
 use synod_wire::security::ResourceType::{Group, Topic};

@@ -1,7 +1,7 @@
 //! Leader hints (KIP-951) for clients that contacted the wrong broker. They save a Metadata
 //! request.
 
-use synod_node::metadata::{BrokerId, MetadataImage};
+use synod_cluster::metadata::{BrokerId, MetadataImage};
 use synod_wire::Str;
 use synod_wire::messages::produce::{LeaderIdAndEpoch, NodeEndpoint};
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use synod_node::metadata::is_internal;
-use synod_node::partition::DeletionError;
-use synod_node::shard::ShardRequest;
+use synod_cluster::metadata::is_internal;
+use synod_replica::partition::DeletionError;
+use synod_replica::shard::ShardRequest;
 use synod_wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsPartitionResult, DeleteRecordsRequest,
     DeleteRecordsResponse, DeleteRecordsTopicResult,

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::task::{Poll, ready};
 use std::time::Duration;
 
-use synod_node::partition::PartitionView;
+use synod_replica::partition::PartitionView;
 use synod_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopicResponse,

@@ -7,8 +7,8 @@ use synod_wire::ErrorCode;
 use super::succession::taken_over;
 use crate::context::Context;
 use crate::fetch_sessions::TopicKey;
-use synod_node::metadata::{MetadataImage, TopicId};
-use synod_node::partition::PartitionView;
+use synod_cluster::metadata::{MetadataImage, TopicId};
+use synod_replica::partition::PartitionView;
 
 /// Finds partitions by the names in one request, all in the same image.
 #[derive(Debug)]

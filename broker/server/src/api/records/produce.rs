@@ -11,16 +11,16 @@ use std::time::Duration;
 use fenced::Claims;
 use futures_util::future::FutureExt;
 use rejected::note_rejection;
+use synod_cluster::kafka_config::TopicConfig;
+use synod_cluster::metadata::is_internal;
+use synod_cluster::security::QuotaKey;
 use synod_log::batch::{Batch, BatchHeader};
 use synod_log::producers::is_scheduler;
-use synod_node::kafka_config::TopicConfig;
-use synod_node::metadata::is_internal;
-use synod_node::partition::validate::{Effort, Refusal, check_jobs, parse, validate};
-use synod_node::partition::{
+use synod_replica::partition::validate::{Effort, Refusal, check_jobs, parse, validate};
+use synod_replica::partition::{
     Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, PartitionView,
 };
-use synod_node::security::QuotaKey;
-use synod_node::shard::{PARTITIONS_PER_SHARD, ShardRequest};
+use synod_replica::shard::{PARTITIONS_PER_SHARD, ShardRequest};
 use synod_wire::batch::RecordIter;
 use synod_wire::messages::produce::{
     BatchIndexAndErrorMessage, PartitionProduceData, PartitionProduceResponse, ProduceRequest,

@@ -1,9 +1,9 @@
 //! Applies a topic's schema validation to the records of a producer, whichever port it uses.
 
-use synod_node::kafka_config::{SchemaValidation, TopicConfig};
-use synod_node::partition::validate::Refusal;
-use synod_node::topic_metrics::TopicMetrics;
+use synod_cluster::kafka_config::{SchemaValidation, TopicConfig};
 use synod_registry::Report;
+use synod_replica::partition::validate::Refusal;
+use synod_replica::topic_metrics::TopicMetrics;
 use synod_wire::ErrorCode;
 use synod_wire::batch::RecordIter;
 

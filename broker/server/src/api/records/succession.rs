@@ -9,9 +9,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use synod_cluster::metadata::{BrokerId, MetadataImage, TopicId};
 use synod_log::key::PartitionKey;
-use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
-use synod_node::partition::{PartitionView, Registration};
+use synod_replica::partition::{PartitionView, Registration};
 use tokio::time::sleep_until;
 
 use crate::context::Context;
@@ -92,10 +92,10 @@ pub(crate) async fn taken_over(context: &Context, view: &PartitionView, round: u
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt;
-    use synod_node::config::Config;
-    use synod_node::controller::request::{CreateTopics, NewTopic};
-    use synod_node::metadata::IncarnationId;
-    use synod_node::partition::lone::{Harness, KEY};
+    use synod_cluster::config::Config;
+    use synod_cluster::controller::request::{CreateTopics, NewTopic};
+    use synod_cluster::metadata::IncarnationId;
+    use synod_replica::partition::lone::{Harness, KEY};
 
     use super::*;
     use crate::api::admin_tests::{register, with_broker};

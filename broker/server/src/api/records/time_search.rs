@@ -9,7 +9,7 @@ use std::task::{Poll, ready};
 
 use bytes::Bytes;
 use synod_log::LogView;
-use synod_node::partition::{PartitionView, Seek};
+use synod_replica::partition::{PartitionView, Seek};
 use synod_wire::ErrorCode;
 use synod_wire::batch::{Batch, BatchError};
 

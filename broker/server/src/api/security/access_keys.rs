@@ -1,8 +1,8 @@
 //! Creates, lists and deletes the access keys of the SQS API.
 
-use synod_node::controller::request::SecurityItem;
-use synod_node::metadata::JOB_LEVEL;
-use synod_node::security::{AccessKey, Change, Secret};
+use synod_cluster::controller::request::SecurityItem;
+use synod_cluster::metadata::JOB_LEVEL;
+use synod_cluster::security::{AccessKey, Change, Secret};
 use synod_wire::ErrorCode;
 use synod_wire::jobs::{self, KeyCommand};
 

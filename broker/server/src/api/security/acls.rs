@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
-use synod_node::controller::request::SecurityItem;
-use synod_node::controller::validate_topic_name;
-use synod_node::security::{AclFilter, Change, PatternFilter};
+use synod_cluster::controller::request::SecurityItem;
+use synod_cluster::controller::validate_topic_name;
+use synod_cluster::security::{AclFilter, Change, PatternFilter};
 use synod_wire::messages::create_acls::{
     AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse,
 };

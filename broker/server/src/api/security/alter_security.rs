@@ -1,8 +1,8 @@
 //! Code shared by the APIs that change users, ACLs and quotas.
 
-use synod_node::controller::ACL_LIMIT_MESSAGE;
-use synod_node::controller::request::SecurityItem;
-use synod_node::security::Change;
+use synod_cluster::controller::ACL_LIMIT_MESSAGE;
+use synod_cluster::controller::request::SecurityItem;
+use synod_cluster::security::Change;
 use synod_wire::{ErrorCode, Str};
 
 use crate::api::error_codes::of_admin_error;

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use synod_node::controller::request::SecurityItem;
-use synod_node::security::{Change, Entity, Named, Quota, QuotaKey};
-use synod_node::text::shown;
+use synod_cluster::controller::request::SecurityItem;
+use synod_cluster::security::{Change, Entity, Named, Quota, QuotaKey};
+use synod_cluster::text::shown;
 use synod_wire::messages::alter_client_quotas::{
     self, AlterClientQuotasRequest, AlterClientQuotasResponse, EntryResult, OpData,
 };

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use synod_node::metadata::{MetadataImage, TopicId};
+use synod_cluster::metadata::{MetadataImage, TopicId};
 use synod_wire::security::ResourceType::Topic;
 use synod_wire::{ErrorCode, Str};
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use synod_node::controller::request::SecurityItem;
-use synod_node::security::Change;
+use synod_cluster::controller::request::SecurityItem;
+use synod_cluster::security::Change;
 use synod_security::scram::credential;
 use synod_wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,

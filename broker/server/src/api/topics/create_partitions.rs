@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use synod_node::controller::request::{CreatePartitions, MorePartitions};
-use synod_node::metadata::AdminError;
+use synod_cluster::controller::request::{CreatePartitions, MorePartitions};
+use synod_cluster::metadata::AdminError;
 use synod_wire::messages::create_partitions::{
     CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsResponse,
     CreatePartitionsTopic, CreatePartitionsTopicResult,

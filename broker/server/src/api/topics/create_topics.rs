@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use synod_node::controller::PARTITIONS_PER_REQUEST;
-use synod_node::controller::request::{CreateTopics, CreatedTopic, NewTopic};
-use synod_node::kafka_config::ConfigView;
-use synod_node::kafka_config::topic_config_table::TOPIC_KEYS;
-use synod_node::limits::TOPICS_PER_CHANGE;
-use synod_node::metadata::AdminError;
+use synod_cluster::controller::PARTITIONS_PER_REQUEST;
+use synod_cluster::controller::request::{CreateTopics, CreatedTopic, NewTopic};
+use synod_cluster::kafka_config::ConfigView;
+use synod_cluster::kafka_config::topic_config_table::TOPIC_KEYS;
+use synod_cluster::limits::TOPICS_PER_CHANGE;
+use synod_cluster::metadata::AdminError;
 use synod_wire::messages::create_topics::{
     CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest,
     CreateTopicsResponse,

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use synod_node::controller::request::{DeletedTopic, TopicRef};
-use synod_node::metadata::{AdminError, TopicId};
+use synod_cluster::controller::request::{DeletedTopic, TopicRef};
+use synod_cluster::metadata::{AdminError, TopicId};
 use synod_wire::messages::delete_topics::{
     DeletableTopicResult, DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use synod_node::controller::Ask;
-use synod_node::controller::undelete::not_deleted;
-use synod_node::metadata::{AdminError, MetadataImage, TopicId, TopicImage};
+use synod_cluster::controller::Ask;
+use synod_cluster::controller::undelete::not_deleted;
+use synod_cluster::metadata::{AdminError, MetadataImage, TopicId, TopicImage};
 use synod_wire::deleted_topics::{DeletedTopic, DeletedTopicsCommand as Command};
 use synod_wire::{ApiKey, ErrorCode, Uuid};
 

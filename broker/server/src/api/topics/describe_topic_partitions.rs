@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use synod_node::controller::validate_topic_name;
-use synod_node::metadata::is_internal;
+use synod_cluster::controller::validate_topic_name;
+use synod_cluster::metadata::is_internal;
 use synod_wire::messages::describe_topic_partitions::{
     Cursor, DescribeTopicPartitionsRequest as Request, DescribeTopicPartitionsResponse as Response,
     DescribeTopicPartitionsResponsePartition as PartitionAnswer,

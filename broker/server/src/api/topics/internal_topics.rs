@@ -1,12 +1,12 @@
 //! Creates the coordinators' internal topics on first use, and guards their deletion.
 
 use futures_util::future::join_all;
-use synod_node::calls::{Call, internal_topic};
-use synod_node::controller::request::CreateTopics;
-use synod_node::groups::OFFSETS_TOPIC;
-use synod_node::groups::partition_state::HasOffsets;
-use synod_node::metadata::{AdminError, AdminErrorKind, DEFAULTS_LEVEL, is_open_to_clients};
-use synod_node::transactions::{HasUnfinishedCommits, TRANSACTIONS_TOPIC};
+use synod_cluster::controller::request::CreateTopics;
+use synod_cluster::metadata::{AdminError, AdminErrorKind, DEFAULTS_LEVEL, is_open_to_clients};
+use synod_groups::groups::OFFSETS_TOPIC;
+use synod_groups::groups::partition_state::HasOffsets;
+use synod_groups::transactions::{HasUnfinishedCommits, TRANSACTIONS_TOPIC};
+use synod_replica::calls::{Call, internal_topic};
 use synod_wire::ErrorCode;
 
 use crate::api::queues::{leader, target};

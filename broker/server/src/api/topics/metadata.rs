@@ -12,14 +12,14 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Instant;
 
-use synod_log::key::PartitionKey;
-use synod_node::controller::request::{CreateTopics, NewTopic};
-use synod_node::controller::validate_topic_name;
-use synod_node::metadata::image::BrokerImage;
-use synod_node::metadata::{
+use synod_cluster::controller::request::{CreateTopics, NewTopic};
+use synod_cluster::controller::validate_topic_name;
+use synod_cluster::metadata::image::BrokerImage;
+use synod_cluster::metadata::{
     AdminError, AdminErrorKind, BrokerId, MetadataImage, PartitionImage, TopicId, TopicImage,
     is_internal,
 };
+use synod_log::key::PartitionKey;
 use synod_wire::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
     MetadataResponsePartition, MetadataResponseTopic,

@@ -2,10 +2,10 @@
 //! and the splitting of large requests.
 
 use futures_util::future::join_all;
-use synod_node::controller::request::Outcomes;
-use synod_node::limits::TOPICS_PER_CHANGE;
-use synod_node::metadata::AdminError;
-use synod_node::security::QuotaKey::ControllerMutationRate;
+use synod_cluster::controller::request::Outcomes;
+use synod_cluster::limits::TOPICS_PER_CHANGE;
+use synod_cluster::metadata::AdminError;
+use synod_cluster::security::QuotaKey::ControllerMutationRate;
 use synod_wire::ErrorCode;
 use synod_wire::security::ResourceType::Topic;
 
@@ -78,7 +78,7 @@ mod tests {
     use std::cell::RefCell;
 
     use futures_util::FutureExt;
-    use synod_node::state_log::NotDone;
+    use synod_cluster::state_log::NotDone;
 
     use super::*;
 

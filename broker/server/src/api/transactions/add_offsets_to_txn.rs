@@ -8,8 +8,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use synod_node::groups::{OFFSETS_TOPIC, TopicPartition};
-use synod_node::transactions::{Producer, TransactionError, TransactionRequest};
+use synod_groups::groups::{OFFSETS_TOPIC, TopicPartition};
+use synod_groups::transactions::{Producer, TransactionError, TransactionRequest};
 use synod_wire::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use synod_wire::security::ResourceType::{Group, TransactionalId};
 use synod_wire::{ErrorCode, RequestHeader};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use synod_node::groups::TopicPartition;
-use synod_node::metadata::is_internal;
-use synod_node::transactions::Producer;
+use synod_cluster::metadata::is_internal;
+use synod_groups::groups::TopicPartition;
+use synod_groups::transactions::Producer;
 use synod_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,
     AddPartitionsToTxnResult, AddPartitionsToTxnTopic, AddPartitionsToTxnTopicResult,

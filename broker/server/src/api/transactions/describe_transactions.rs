@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use synod_node::transactions::{Transaction, TransactionRequest};
+use synod_groups::transactions::{Transaction, TransactionRequest};
 use synod_wire::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, TopicData, TransactionState,
 };

@@ -1,6 +1,6 @@
 //! EndTxn (26): commits or aborts a transaction.
 
-use synod_node::transactions::{End, Next, Outcome, Producer, TransactionRequest};
+use synod_groups::transactions::{End, Next, Outcome, Producer, TransactionRequest};
 use synod_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 use synod_wire::security::ResourceType::TransactionalId;
 use synod_wire::{ErrorCode, RequestHeader};

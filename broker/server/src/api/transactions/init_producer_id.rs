@@ -1,6 +1,6 @@
 //! InitProducerId (22): ids and epochs for idempotent and transactional producers.
 
-use synod_node::transactions::{Init, Producer, TransactionRequest};
+use synod_groups::transactions::{Init, Producer, TransactionRequest};
 use synod_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use synod_wire::security::ResourceType::{Topic, TransactionalId};
 use synod_wire::{ErrorCode, RequestHeader};

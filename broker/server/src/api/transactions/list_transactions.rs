@@ -1,7 +1,7 @@
 //! ListTransactions (66): the transactions that this broker coordinates.
 
 use futures_util::future::join_all;
-use synod_node::transactions::{
+use synod_groups::transactions::{
     TRANSACTIONS_TOPIC, Transaction, TransactionError, TransactionRequest,
 };
 use synod_wire::messages::list_transactions::{

@@ -12,13 +12,13 @@ pub(super) mod write_txn_markers;
 
 use std::collections::BTreeSet;
 
-use synod_log::batch::BatchHeader;
-use synod_node::groups::TopicPartition;
-use synod_node::partition::{PartitionView, Verified};
-use synod_node::reply::Reply;
-use synod_node::transactions::{
+use synod_cluster::reply::Reply;
+use synod_groups::groups::TopicPartition;
+use synod_groups::transactions::{
     Producer, TRANSACTIONS_TOPIC, TransactionError, TransactionRequest, Verification,
 };
+use synod_log::batch::BatchHeader;
+use synod_replica::partition::{PartitionView, Verified};
 use synod_wire::{ErrorCode, Str};
 
 use super::groups::coordinator::{ask_service, partition_key};

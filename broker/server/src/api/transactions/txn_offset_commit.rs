@@ -1,8 +1,8 @@
 //! TxnOffsetCommit (28): commits offsets of a group with a transaction.
 
-use synod_node::groups::request::{Claim, Commit, EndTransaction};
-use synod_node::groups::{CommittedOffset, GroupRequest, TopicPartition};
-use synod_node::transactions::Producer;
+use synod_groups::groups::request::{Claim, Commit, EndTransaction};
+use synod_groups::groups::{CommittedOffset, GroupRequest, TopicPartition};
+use synod_groups::transactions::Producer;
 use synod_wire::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestTopic, TxnOffsetCommitResponse,
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,

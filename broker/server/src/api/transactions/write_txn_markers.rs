@@ -1,6 +1,6 @@
 //! WriteTxnMarkers (27): ends transactions in partitions that are led here.
 
-use synod_node::transactions::{reject_markers, write_markers};
+use synod_groups::transactions::{reject_markers, write_markers};
 use synod_wire::RequestHeader;
 use synod_wire::messages::write_txn_markers::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use synod_wire::security::{CLUSTER_NAME, Operation, ResourceType};

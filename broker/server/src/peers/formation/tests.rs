@@ -43,7 +43,7 @@ fn list(addresses: &[SocketAddr]) -> String {
 fn own(node: u32, disk: u8, list: &str) -> Own {
     Own {
         security: Default::default(),
-        address: synod_node::config::HostPort::loopback(0),
+        address: synod_cluster::config::HostPort::loopback(0),
         node,
         directory: DirectoryId([disk; 16]),
         incarnation: Incarnation { start: 1, random: [disk; 16] },

@@ -11,8 +11,8 @@ use tokio_util::codec::Decoder;
 use super::super::frame::FrameDecoder;
 use super::*;
 use crate::limits::{PEER_HEADER_SIZE, REPLICA_MESSAGE_SIZE};
-use synod_node::failure_detection::status::BrokerStatus;
-use synod_node::messages::{Incarnation, LaggingReplica, LinkedPeer, PartitionMessage};
+use synod_cluster::failure_detection::status::BrokerStatus;
+use synod_replica::messages::{Incarnation, LaggingReplica, LinkedPeer, PartitionMessage};
 
 fn encode(messages: Vec<ControlMessage>) -> Vec<u8> {
     let mut packed = Vec::new();

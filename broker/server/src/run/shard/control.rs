@@ -6,11 +6,11 @@ use synod_paxos::NodeId;
 use tokio::sync::mpsc;
 
 use crate::peers::{ControlLinks, PresenceReader, Received};
-use synod_node::controller::ControllerRequest;
-use synod_node::messages::ControlMessage;
-use synod_node::metadata_quorum::{GroupParts, MetadataConfig};
-use synod_node::partition::PartitionError;
-use synod_node::shard::Shard;
+use synod_cluster::controller::ControllerRequest;
+use synod_replica::messages::ControlMessage;
+use synod_replica::metadata_quorum::{GroupParts, MetadataConfig};
+use synod_replica::partition::PartitionError;
+use synod_replica::shard::Shard;
 
 /// Most requests or messages taken from a queue at a time.
 const TURN: usize = 256;

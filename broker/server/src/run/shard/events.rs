@@ -5,8 +5,8 @@ use std::task::{Poll, Waker};
 
 use synod_log::journal::{JournalError, JournalRecord};
 use synod_log::sync::{JobPanicked, JobReport};
-use synod_node::device::SyncKind;
-use synod_node::shard::Done;
+use synod_replica::device::SyncKind;
+use synod_replica::shard::Done;
 
 use super::group_commit::GroupCommit;
 

@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use synod_log::jobs::SyncJob;
 use synod_log::key::PartitionKey;
 use synod_log::sync::{JobReport, SyncPool};
-use synod_node::device::SyncKind;
-use synod_node::shard::Done;
+use synod_replica::device::SyncKind;
+use synod_replica::shard::Done;
 
 use super::events::{Event, Events};
 use crate::health::watchdog::WatchedSync;

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use synod_groups::groups::{Coordinator, OFFSETS_TOPIC};
+use synod_groups::transactions::{self, TRANSACTIONS_TOPIC};
+use synod_kv::{KV_TOPIC, KvService};
 use synod_log::key::PartitionKey;
-use synod_node::attached::AttachedKind;
-use synod_node::groups::{Coordinator, OFFSETS_TOPIC};
-use synod_node::host::Kind;
-use synod_node::kv::{KV_TOPIC, KvService};
-use synod_node::transactions::{self, TRANSACTIONS_TOPIC};
-use synod_node::{deduplication, queues, schedule};
+use synod_queues::{deduplication, queues, schedule};
+use synod_replica::attached::AttachedKind;
+use synod_replica::host::Kind;
 
 use crate::broker::Broker;
 use crate::clock::DELAY_SWITCH;

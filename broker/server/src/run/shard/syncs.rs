@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use synod_log::os::written_size;
 use synod_log::sync::JobReport;
-use synod_node::device::{SyncKind, SyncSample};
-use synod_node::partition::PartitionError;
-use synod_node::shard::Sync;
+use synod_replica::device::{SyncKind, SyncSample};
+use synod_replica::partition::PartitionError;
+use synod_replica::shard::Sync;
 
 use super::event_loop::EventLoop;
 use super::events::Event;

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Instant;
 
-use synod_node::metadata::AdminError;
-use synod_node::partition::PartitionError;
+use synod_cluster::metadata::AdminError;
+use synod_replica::partition::PartitionError;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 use tokio::task::LocalSet;

@@ -8,7 +8,7 @@
 
 use std::time::{Duration, Instant};
 
-use synod_node::device::SLOW_SYNC;
+use synod_replica::device::SLOW_SYNC;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SyncThread {

@@ -12,16 +12,16 @@ mod tests;
 use std::ops::Range;
 use std::task::Poll;
 
-use synod_log::PartitionKey;
-use synod_log::random::Random;
-use synod_node::controller::request::{
+use synod_cluster::controller::request::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, ResourceChange,
 };
-use synod_node::controller::{Ask, ControllerRequest};
-use synod_node::metadata::{ARCHIVE_LEVEL, TopicImage};
-use synod_node::metadata_quorum::METADATA_KEY;
-use synod_node::partition::Seek;
-use synod_node::reply::Reply;
+use synod_cluster::controller::{Ask, ControllerRequest};
+use synod_cluster::metadata::{ARCHIVE_LEVEL, TopicImage};
+use synod_cluster::reply::Reply;
+use synod_log::PartitionKey;
+use synod_log::random::Random;
+use synod_replica::metadata_quorum::METADATA_KEY;
+use synod_replica::partition::Seek;
 use synod_wire::backup::BackupCommand;
 
 use super::queues::JOBS_TOPIC;

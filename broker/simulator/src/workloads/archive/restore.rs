@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use synod_archive::format::SavedTopic;
+use synod_cluster::metadata::TopicId;
+use synod_cluster::reply::Reply;
 use synod_log::PartitionKey;
-use synod_node::metadata::TopicId;
-use synod_node::reply::Reply;
 
 use super::RESTORED_TOPIC;
 use crate::agenda::{MS, SECOND};

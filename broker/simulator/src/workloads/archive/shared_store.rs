@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_node::metadata::archive::Extent;
+use synod_cluster::metadata::archive::Extent;
 use synod_wire::backup::BackupInfo;
 
 use super::*;

@@ -1,7 +1,7 @@
 //! A scripted run in which each upload outlasts several passes of the cleanup. Random faults are
 //! too short for that, and the cleanup deletes only what two passes have found unused.
 
-use synod_node::metadata::TopicId;
+use synod_cluster::metadata::TopicId;
 
 use crate::agenda::{MS, SECOND};
 use crate::bugs::bug::{Bug, Plant};

@@ -8,7 +8,7 @@ use std::task::Poll;
 use bytes::Bytes;
 use futures_util::task::AtomicWaker;
 use synod_archive::{Store, StoreResult};
-use synod_node::reply::Reply;
+use synod_cluster::reply::Reply;
 
 use crate::agenda::{MS, SECOND};
 use crate::checks::violation::Checked;

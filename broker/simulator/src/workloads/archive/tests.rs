@@ -1,8 +1,8 @@
 use std::collections::BTreeMap;
 
-use synod_node::controller::request::ElectLeaders;
-use synod_node::metadata::TopicId;
-use synod_node::metadata::archive::Archived;
+use synod_cluster::controller::request::ElectLeaders;
+use synod_cluster::metadata::TopicId;
+use synod_cluster::metadata::archive::Archived;
 
 use super::*;
 use crate::agenda::MS;

@@ -10,10 +10,10 @@ use synod_etcd::Error;
 
 use crate::agenda::{MS, Micros};
 use crate::invariants::s24_keys::Told;
+use synod_cluster::reply::Reply;
+use synod_kv::{Answer, Ask, KvRequest, Outcome};
 use synod_log::random::Random;
-use synod_node::kv::{Answer, Ask, KvRequest, Outcome};
-use synod_node::partition::{AppendItem, AppendOutcome, PartitionView};
-use synod_node::reply::Reply;
+use synod_replica::partition::{AppendItem, AppendOutcome, PartitionView};
 
 /// How long a client waits for an answer.
 const TIMEOUT: Micros = 1_500 * MS;

@@ -12,12 +12,12 @@ use super::{FENCED_KEY, LOCK};
 use crate::agenda::{MS, Micros, SECOND};
 use crate::checks::violation::{Checked, Violation, demand};
 use crate::invariants::s24_keys::{Fact, LEASES};
-use synod_node::kv::limits::MIN_TTL;
-use synod_node::kv::lock::{self, LockStatus};
-use synod_node::partition::AppendItem;
-use synod_node::partition::fence::{Claim, Fence};
-use synod_node::state_log::batches::encode;
-use synod_node::state_log::{EncodedRecord, Proposal};
+use synod_cluster::state_log::batches::encode;
+use synod_cluster::state_log::{EncodedRecord, Proposal};
+use synod_kv::limits::MIN_TTL;
+use synod_kv::lock::{self, LockStatus};
+use synod_replica::partition::AppendItem;
+use synod_replica::partition::fence::{Claim, Fence};
 
 /// How long a lease lasts at least. Brokers count whole milliseconds.
 const TTL: Micros = MIN_TTL as Micros * SECOND - MS;

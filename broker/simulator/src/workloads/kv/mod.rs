@@ -22,7 +22,7 @@ use crate::agenda::MS;
 use crate::checks::violation::Checked;
 use crate::cluster::process::Input;
 use crate::world::{Event, World};
-use synod_node::kv::KV_TOPIC;
+use synod_kv::KV_TOPIC;
 
 pub(crate) const STORE_KEY: PartitionKey =
     PartitionKey { topic: *b"keys and leases!", partition: 0 };

@@ -10,7 +10,7 @@ use synod_etcd::{Error, KeyRange};
 use super::client::Client;
 use crate::checks::violation::Checked;
 use crate::invariants::s24_keys::{Fact, LISTS};
-use synod_node::kv::Ask;
+use synod_kv::Ask;
 
 pub(super) async fn write(client: Client) -> Checked {
     while client.rest(80).await {

@@ -10,8 +10,8 @@ use synod_etcd::messages::{WatchCreateRequest, WatchResponse};
 use super::client::Client;
 use crate::checks::violation::Checked;
 use crate::invariants::s24_keys::Fact;
-use synod_node::kv::watch::{Step, StreamId, Watches};
-use synod_node::kv::{Changes, ChangesRequest};
+use synod_kv::watch::{Step, StreamId, Watches};
+use synod_kv::{Changes, ChangesRequest};
 
 /// The watches of the brokers that clients connect to.
 pub(super) type Brokers = [RefCell<Watches>; 2];

@@ -3,13 +3,13 @@
 
 use std::sync::mpsc::{Receiver, TryRecvError};
 
-use synod_node::calls::Calls;
-use synod_node::groups::request::{Claim, Commit, Fetch, Fetched};
-use synod_node::groups::{
+use synod_cluster::reply::Reply;
+use synod_groups::groups::request::{Claim, Commit, Fetch, Fetched};
+use synod_groups::groups::{
     CommittedOffset, CopyOffsets, GroupError, GroupRequest, SourceOffset, TopicPartition,
 };
-use synod_node::partition::{AppendItem, AppendOutcome};
-use synod_node::reply::Reply;
+use synod_replica::calls::Calls;
+use synod_replica::partition::{AppendItem, AppendOutcome};
 use synod_wire::batch::BatchBuilder;
 
 use super::source::build;

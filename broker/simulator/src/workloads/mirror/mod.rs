@@ -6,12 +6,12 @@ mod clients;
 mod reads;
 pub(crate) mod source;
 
+use synod_cluster::controller::mirrors::{MirrorRequest, SourceEnd, SourceTopic};
+use synod_cluster::controller::request::NewTopic;
+use synod_cluster::controller::{Ask, ControllerRequest};
+use synod_cluster::metadata::{MIRROR_LEVEL, TopicId, TopicImage};
 use synod_log::key::PartitionKey;
 use synod_log::random::Random;
-use synod_node::controller::mirrors::{MirrorRequest, SourceEnd, SourceTopic};
-use synod_node::controller::request::NewTopic;
-use synod_node::controller::{Ask, ControllerRequest};
-use synod_node::metadata::{MIRROR_LEVEL, TopicId, TopicImage};
 use synod_wire::mirror::{MirrorOperation, MirrorSettings, MirrorState};
 
 use self::clients::Clients;

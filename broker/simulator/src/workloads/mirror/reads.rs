@@ -3,8 +3,8 @@
 
 use std::sync::{Arc, mpsc};
 
+use synod_cluster::reply::Reply;
 use synod_mirror::{Fault, Fetched, Hub, Place, Read, Source};
-use synod_node::reply::Reply;
 
 use crate::agenda::{MS, Micros};
 use crate::cluster::process::Input;

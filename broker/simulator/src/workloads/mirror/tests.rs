@@ -8,7 +8,7 @@ use crate::workloads::flags::Workload;
 fn progress(world: &World) -> impl PartialEq + use<> {
     let topic = world.controller.image().topic(MIRROR_TOPIC);
     let version =
-        |it: &synod_node::metadata::PartitionImage| it.mirror.as_ref().map(|it| it.version);
+        |it: &synod_cluster::metadata::PartitionImage| it.mirror.as_ref().map(|it| it.version);
     let versions: Vec<_> = topic.iter().flat_map(|it| &it.partitions).map(version).collect();
     let ends = [0, 1].map(|it| world.invariants.decided.end(key_of(it)));
     (

@@ -8,13 +8,13 @@ mod worker;
 
 use std::collections::BTreeSet;
 
-use synod_log::key::PartitionKey;
-use synod_log::random::Random;
-use synod_node::controller::Ask;
-use synod_node::controller::request::{
+use synod_cluster::controller::Ask;
+use synod_cluster::controller::request::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, ResourceChange,
 };
-use synod_node::metadata::{JOB_LEVEL, MetadataImage, QUEUE_LEVEL};
+use synod_cluster::metadata::{JOB_LEVEL, MetadataImage, QUEUE_LEVEL};
+use synod_log::key::PartitionKey;
+use synod_log::random::Random;
 use synod_wire::jobs::UNLIMITED_DELIVERIES;
 
 pub(crate) use self::receiver::MESSAGES;

@@ -5,13 +5,13 @@
 use std::sync::mpsc::{self, TryRecvError};
 
 use bytes::Bytes;
+use synod_cluster::reply::Reply;
+use synod_cluster::state_log::Request;
 use synod_log::key::PartitionKey;
-use synod_node::deduplication::{AppendRequest, Offsets};
-use synod_node::queues::{
+use synod_queues::deduplication::{AppendRequest, Offsets};
+use synod_queues::queues::{
     self, Acquired, Action, Change, QueueError, QueueRequest, Receipt, ReceiptKey, Receive, Updated,
 };
-use synod_node::reply::Reply;
-use synod_node::state_log::Request;
 use synod_wire::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
 use synod_wire::jobs::{DEDUPLICATION_ID, Outcome};
 

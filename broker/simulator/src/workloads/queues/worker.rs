@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError};
 
+use synod_cluster::reply::Reply;
 use synod_log::key::PartitionKey;
-use synod_node::queues::Worker::Member;
-use synod_node::queues::{
+use synod_queues::queues::Worker::Member;
+use synod_queues::queues::{
     Ack, AckKind, Acquired, Action, Fetch, FetchLimits, Fetched, QueueError, QueueRequest,
 };
-use synod_node::reply::Reply;
 use synod_wire::batch::Record;
 
 use crate::agenda::{MS, Micros, SECOND};

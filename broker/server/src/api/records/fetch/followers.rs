@@ -3,8 +3,8 @@
 
 use std::cmp::Reverse;
 
-use synod_node::metadata::{BrokerId, TopicId};
-use synod_node::partition::PartitionView;
+use synod_cluster::metadata::{BrokerId, TopicId};
+use synod_replica::partition::PartitionView;
 use synod_wire::ErrorCode;
 
 use super::{Limits, PartitionRead, ResponseBudget, read};

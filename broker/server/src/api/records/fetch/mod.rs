@@ -10,11 +10,11 @@ use std::iter::zip;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use synod_cluster::metadata::named;
+use synod_cluster::security::QuotaKey;
 use synod_log::LogError;
 use synod_log::batch::HEADER_SIZE;
-use synod_node::metadata::named;
-use synod_node::partition::{PartitionView, Registration};
-use synod_node::security::QuotaKey;
+use synod_replica::partition::{PartitionView, Registration};
 use synod_wire::messages::fetch::{
     AbortedTransaction, EpochEndOffset, FetchRequest, FetchResponse, NodeEndpoint, PartitionData,
 };

@@ -4,8 +4,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use synod_log::{AbortedTransaction, LogError, LogView, Slice};
-use synod_node::device::DeviceBudget;
-use synod_node::partition::{LogReader, RemoteSlice, Seek};
+use synod_replica::device::DeviceBudget;
+use synod_replica::partition::{LogReader, RemoteSlice, Seek};
 
 use super::batches;
 use crate::clock;

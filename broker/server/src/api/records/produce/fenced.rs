@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use synod_cluster::kafka_config::TopicConfig;
 use synod_etcd::messages::RangeResponse;
-use synod_node::kafka_config::TopicConfig;
-use synod_node::kv::lock;
-use synod_node::partition::PartitionView;
-use synod_node::partition::fence::{Claim, Fence, token_of};
-use synod_node::partition::validate::Refusal;
+use synod_kv::lock;
+use synod_replica::partition::PartitionView;
+use synod_replica::partition::fence::{Claim, Fence, token_of};
+use synod_replica::partition::validate::Refusal;
 use synod_wire::ErrorCode;
 
 use crate::api::Call;

@@ -1,7 +1,7 @@
 //! Batches that are rejected before they reach their shard.
 
 use synod_log::batch::BatchHeader;
-use synod_node::partition::{AppendError, PartitionView};
+use synod_replica::partition::{AppendError, PartitionView};
 use synod_wire::ErrorCode;
 
 use crate::context::Context;

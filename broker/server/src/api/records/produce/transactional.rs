@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
+use synod_cluster::metadata::TopicId;
+use synod_groups::groups::TopicPartition;
 use synod_log::batch::BatchHeader;
-use synod_node::groups::TopicPartition;
-use synod_node::metadata::TopicId;
-use synod_node::partition::{AppendItem, Verified};
+use synod_replica::partition::{AppendItem, Verified};
 use synod_wire::messages::produce::{ProduceRequest, ProduceResponse};
 use synod_wire::{ErrorCode, Str};
 

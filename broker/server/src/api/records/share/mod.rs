@@ -1,7 +1,7 @@
 //! ShareFetch (78) and ShareAcknowledge (79).
 //!
 //! This file handles the protocol and the share session. `partitions` talks to the share
-//! partitions, which [`synod_node::queues`] implements.
+//! partitions, which [`synod_queues::queues`] implements.
 
 mod partitions;
 
@@ -10,10 +10,10 @@ use std::iter;
 use std::time::Duration;
 
 use partitions::Partitions;
-use synod_node::groups::partition_state::is_reserved;
-use synod_node::kafka_config::ShareSettings;
-use synod_node::queues::FetchLimits;
-use synod_node::security::QuotaKey;
+use synod_cluster::kafka_config::ShareSettings;
+use synod_cluster::security::QuotaKey;
+use synod_groups::groups::partition_state::is_reserved;
+use synod_queues::queues::FetchLimits;
 use synod_wire::messages::share_acknowledge::{
     self, ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareAcknowledgeTopicResponse,
 };

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use synod_node::metadata::{JOB_LEVEL, TopicId, is_internal};
-use synod_node::partition::PartitionView;
-use synod_node::queues::{
+use synod_cluster::metadata::{JOB_LEVEL, TopicId, is_internal};
+use synod_queues::queues::{
     Ack, AckKind, Acquired, Action, Change, Fetch, FetchLimits, Fetched, QueueError, QueueRequest,
     Update, Worker,
 };
-use synod_node::shard::ShardRequest;
+use synod_replica::partition::PartitionView;
+use synod_replica::shard::ShardRequest;
 use synod_wire::jobs::JobError;
 use synod_wire::messages::share_fetch::{AcquiredRecords, FetchTopic, PartitionData};
 use synod_wire::security::ResourceType::Topic;

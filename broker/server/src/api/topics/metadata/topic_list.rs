@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use synod_node::metadata::{MetadataImage, TopicImage, is_internal};
+use synod_cluster::metadata::{MetadataImage, TopicImage, is_internal};
 use synod_wire::messages::metadata::MetadataResponseTopic;
 use synod_wire::{EncodeError, ErrorCode, Str, Uuid};
 

@@ -1,16 +1,16 @@
 //! The calls that a broker serves for other brokers.
 
-use crate::calls::{Append, AppendAccepted, Route, Trim};
-use crate::deduplication::AppendOnce;
-use crate::groups::CopyOffsets;
-use crate::groups::partition_state::{
+use synod_groups::groups::CopyOffsets;
+use synod_groups::groups::partition_state::{
     CopyState, DropStates, HasOffsets, PeekState, ReadOffsets, ReadPositions, ReadState,
     ReadTopics, ReadUse, WritePages, WriteState,
 };
-use crate::kv::Forwarder;
-use crate::queues::{FindTime, Receive, ReceiveRuns, Resume, Update, Watch};
-use crate::schedule::CountPending;
-use crate::transactions::{HasUnfinishedCommits, serve_verification, write_markers};
+use synod_groups::transactions::{HasUnfinishedCommits, serve_verification, write_markers};
+use synod_kv::Forwarder;
+use synod_queues::deduplication::AppendOnce;
+use synod_queues::queues::{FindTime, Receive, ReceiveRuns, Resume, Update, Watch};
+use synod_queues::schedule::CountPending;
+use synod_replica::calls::{Append, AppendAccepted, Route, Trim};
 
 /// One route for each kind of call.
 pub fn routes(kv: &Forwarder) -> Vec<Route> {
