@@ -25,7 +25,7 @@ from typing import Any
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 ORACLE = REPOSITORY / "broker/tests/oracle/oracle"
-JARS = Path(os.environ.get("SYNOD_ORACLE_DIR") or REPOSITORY / "target/oracle") / "jars"
+JARS = Path(os.environ.get("TEST_ORACLE_DIR") or REPOSITORY / "target/oracle") / "jars"
 REQUIREMENTS = REPOSITORY / "broker/tests/interop/clients/python/confluent-kafka.txt"
 TIMEOUT_SECONDS = 120
 

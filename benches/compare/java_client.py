@@ -2,7 +2,7 @@
 """Compare builds of Synod and Apache Kafka in turn, under Kafka's Java client at default settings.
 
 Prints medians, and each system's ratios to the first Kafka, or else to the first system. Needs a
-JDK 17, Maven (for Kafka's jars, which are kept in SYNOD_ORACLE_DIR), and a C compiler for
+JDK 17, Maven (for Kafka's jars, which are kept in TEST_ORACLE_DIR), and a C compiler for
 --sync-delay-us.
 """
 
@@ -508,7 +508,7 @@ def parse_arguments() -> argparse.Namespace:
 
 def kafka_jars() -> Path:
     subprocess.run([ROOT / "broker/tests/oracle/oracle", "jars"], check=True)
-    return Path(os.environ.get("SYNOD_ORACLE_DIR") or ROOT / "target/oracle").resolve() / "jars"
+    return Path(os.environ.get("TEST_ORACLE_DIR") or ROOT / "target/oracle").resolve() / "jars"
 
 
 def compare(arguments: argparse.Namespace) -> dict[str, Any]:

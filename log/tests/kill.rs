@@ -18,9 +18,9 @@ use synod_log::storage::Storage;
 use synod_log::{Log, LogConfig};
 
 const KILL_COUNT: u64 = 200;
-const DIR_VAR: &str = "SYNOD_LOG_KILL_DIR";
-const MARK_VAR: &str = "SYNOD_LOG_KILL_MARK";
-const SEED_VAR: &str = "SYNOD_LOG_SEED";
+const DIR_VAR: &str = "TEST_LOG_KILL_DIR";
+const MARK_VAR: &str = "TEST_LOG_KILL_MARK";
+const SEED_VAR: &str = "TEST_LOG_SEED";
 
 fn config() -> LogConfig {
     LogConfig { retention_size: Some(300_000), ..small_config() }

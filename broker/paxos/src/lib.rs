@@ -129,10 +129,10 @@
 //! # How it is tested
 //!
 //! * `cargo test -p synod-paxos`: every handler one message at a time; golden transcripts
-//!   (`SYNOD_REWRITE=1` regenerates them); invalid messages; random schedules of loss, duplication,
+//!   (`TEST_REWRITE=1` regenerates them); invalid messages; random schedules of loss, duplication,
 //!   reordering, network partitions, crashes, corruption, trimming and reassignments, after which
-//!   the cluster has to make progress (`SYNOD_SEEDS=n` runs more of them,
-//!   `SYNOD_SEED=n SYNOD_TRACE=1` one of them); every planted bug is found by those within 1,000
+//!   the cluster has to make progress (`TEST_SEEDS=n` runs more of them,
+//!   `TEST_SEED=n TEST_TRACE=1` one of them); every planted bug is found by those within 1,000
 //!   seeds.
 //! * `.ci/test slow model::` and `.ci/test long model::`: exhaustive within bounds: three replicas,
 //!   competing ballots, two batches, loss, reordering, a crash, corruption. `model::large` has

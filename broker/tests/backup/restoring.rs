@@ -88,7 +88,7 @@ fn cluster_of_another_size_has_every_kind_of_state_as_of_the_backup() {
     let (mut brokers, old, _directory) = store.start_three(&[]);
     fill(&old);
     old.run("backup create first --wait");
-    if let Ok(path) = std::env::var("SYNOD_WRITE_BACKUP_FIXTURE") {
+    if let Ok(path) = std::env::var("TEST_WRITE_BACKUP_FIXTURE") {
         assert!(
             Command::new("tar")
                 .args(["--numeric-owner", "-czf", &path, "store"])

@@ -93,10 +93,10 @@ impl Harm {
     /// How long it lasts.
     fn duration(self) -> Duration {
         Duration::from_secs(match self {
-            Harm::Paused(_) => variable("SYNOD_CHAOS_PAUSE_SECONDS", 4),
+            Harm::Paused(_) => variable("TEST_CHAOS_PAUSE_SECONDS", 4),
             // A leader that looks well again for some seconds must not get it all back.
-            _ if self.flaps() => variable("SYNOD_CHAOS_FLAP_SECONDS", 6),
-            _ => variable("SYNOD_CHAOS_PARTITION_SECONDS", 3),
+            _ if self.flaps() => variable("TEST_CHAOS_FLAP_SECONDS", 6),
+            _ => variable("TEST_CHAOS_PARTITION_SECONDS", 3),
         })
     }
 

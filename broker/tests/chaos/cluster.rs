@@ -22,9 +22,9 @@ use tokio::time::{Instant, sleep};
 
 use super::faults;
 
-/// The broker to test: the development build, unless `SYNOD_CHAOS_BINARY` names another.
+/// The broker to test: the development build, unless `TEST_CHAOS_BINARY` names another.
 pub(crate) fn broker_binary() -> PathBuf {
-    std::env::var_os("SYNOD_CHAOS_BINARY").map_or(env!("CARGO_BIN_EXE_synod").into(), PathBuf::from)
+    std::env::var_os("TEST_CHAOS_BINARY").map_or(env!("CARGO_BIN_EXE_synod").into(), PathBuf::from)
 }
 
 /// How long a cluster may take to start, heal or be read before the test fails. It catches one that
@@ -276,9 +276,9 @@ impl TestCluster {
     }
 }
 
-/// `SYNOD_CHAOS_LOG` makes brokers tell more.
+/// `TEST_CHAOS_LOG` makes brokers tell more.
 fn log_args() -> Vec<OsString> {
-    let level = std::env::var_os("SYNOD_CHAOS_LOG");
+    let level = std::env::var_os("TEST_CHAOS_LOG");
     level.map_or_else(Vec::new, |level| vec!["--log-level".into(), level])
 }
 
@@ -303,7 +303,7 @@ impl Drop for TestCluster {
             for node in self.brokers.nodes() {
                 println!("--- broker {node}'s last words:\n{}", self.brokers.log_tail(node));
             }
-            if std::env::var_os("SYNOD_CHAOS_KEEP").is_some()
+            if std::env::var_os("TEST_CHAOS_KEEP").is_some()
                 && let Some(directory) = self.directory.take()
             {
                 println!("--- kept: {}", directory.keep().display());

@@ -19,7 +19,7 @@ fn led_by(topic: &Topic, node: u32) -> usize {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn a_failover_costs_acceptors_a_few_journal_syncs_and_frames() {
-    let count = variable("SYNOD_CHAOS_PARTITIONS", 100) as i32;
+    let count = variable("TEST_CHAOS_PARTITIONS", 100) as i32;
     let mut cluster = TestCluster::start(3).await;
     cluster.create(&[("many", count * 3)], 3).await;
     let admin = cluster.admin().await;

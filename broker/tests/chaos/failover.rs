@@ -29,7 +29,7 @@ const REPLACEMENT_LIMIT: Duration = Duration::from_secs(2);
 const STALL_LIMIT: Duration = Duration::from_secs(1);
 
 fn kill_count() -> u64 {
-    variable("SYNOD_CHAOS_KILLS", 2)
+    variable("TEST_CHAOS_KILLS", 2)
 }
 
 /// The partitions that a broker leads.
@@ -215,7 +215,7 @@ async fn a_killed_controller_stalls_nobody_else() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn a_thousand_leaders_on_one_killed_broker_are_replaced() {
-    let count = variable("SYNOD_CHAOS_PARTITIONS", 100) as i32;
+    let count = variable("TEST_CHAOS_PARTITIONS", 100) as i32;
     let mut trial = Trial::start().await;
     // With three brokers and evenly spread leaders, each leads a third of these.
     trial.cluster.create(&[("many", count * 3)], 3).await;

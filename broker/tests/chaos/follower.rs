@@ -86,7 +86,7 @@ async fn a_slow_or_cut_follower_slows_nobody() {
     let probes = Probes::start(&cluster, &partitions, 1).await;
     sleep(CATCH_UP).await;
     let mut windows = Vec::new();
-    for _ in 0..variable("SYNOD_CHAOS_WINDOWS", 1) {
+    for _ in 0..variable("TEST_CHAOS_WINDOWS", 1) {
         for harm in TURNS {
             let window = OpenWindow::new(&cluster);
             harm.strike(&cluster, follower).await;

@@ -131,9 +131,9 @@ async fn follow(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn a_large_group_whose_members_come_go_and_die() {
-    let seed = variable("SYNOD_TEST_SEED", 1);
-    let duration = Duration::from_secs(variable("SYNOD_GROUP_SECONDS", 20));
-    println!("SYNOD_TEST_SEED={seed} SYNOD_GROUP_SECONDS={}", duration.as_secs());
+    let seed = variable("TEST_LIVE_SEED", 1);
+    let duration = Duration::from_secs(variable("TEST_GROUP_SECONDS", 20));
+    println!("TEST_LIVE_SEED={seed} TEST_GROUP_SECONDS={}", duration.as_secs());
     let mut random = Random::new(seed);
     let cluster = TestCluster::start(3).await;
     cluster.create(&[("many", PARTITIONS as i32)], 3).await;

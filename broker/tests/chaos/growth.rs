@@ -269,7 +269,7 @@ async fn a_metadata_log_that_is_missing_or_corrupt_comes_back_from_the_others() 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn many_brokers_have_five_voters_and_replace_one_that_dies() {
-    let count = super::variable("SYNOD_CHAOS_BROKERS", 9) as u32;
+    let count = super::variable("TEST_CHAOS_BROKERS", 9) as u32;
     let args = ["--shards=1", "--set=broker_replacement_delay=3s", "--set=storage.wal_size=0"];
     let mut cluster = TestCluster::start_with(8, &args).await;
     let partitions = cluster.create(&[("spread", 2 * count as i32)], 3).await;

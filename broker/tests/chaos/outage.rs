@@ -33,7 +33,7 @@ const RECORDS: usize = 10;
 async fn all_brokers_killed_at_once_come_back_by_themselves() {
     let mut cluster = TestCluster::start(3).await;
     let partitions = cluster.create(&[("probed", 6)], 3).await;
-    let count = variable("SYNOD_CHAOS_PARTITIONS", 100) as i32;
+    let count = variable("TEST_CHAOS_PARTITIONS", 100) as i32;
     cluster.create(&[("many", count)], 3).await;
     let admin = cluster.admin().await;
     let mut workload = cluster.workload(&partitions);
@@ -45,7 +45,7 @@ async fn all_brokers_killed_at_once_come_back_by_themselves() {
     workload.add_reader().await.expect("a reader");
     let mut back = Figures::default();
     let counters = workload.counters();
-    for _ in 0..variable("SYNOD_CHAOS_OUTAGES", 2) {
+    for _ in 0..variable("TEST_CHAOS_OUTAGES", 2) {
         sleep(Duration::from_secs(2)).await;
         cluster.kill_all();
         let started = Instant::now();

@@ -77,7 +77,7 @@ async fn run(broker_count: u32, syncs: Syncs) {
     let admin = cluster.admin().await;
     let counters = workload.counters();
     let mut back = Figures::default();
-    for cut in 1..=variable("SYNOD_POWER_CUTS", 3) {
+    for cut in 1..=variable("TEST_POWER_CUTS", 3) {
         sleep(Duration::from_millis(500 + random.below(2000))).await;
         wait_for_syncs(&cluster, syncs).await;
         // All shards wait for one group commit, so a fault must not leave it unfinished.

@@ -64,14 +64,14 @@ fn longest(run: Duration) -> Duration {
 }
 
 async fn run(broker_count: u32, salt: u64) {
-    let seed = variable("SYNOD_TEST_SEED", 1);
+    let seed = variable("TEST_LIVE_SEED", 1);
     let by_default = match broker_count {
         1 => 10,
         3 => 60,
         _ => 40,
     };
-    let duration = Duration::from_secs(variable("SYNOD_CHAOS_SECONDS", by_default));
-    println!("SYNOD_TEST_SEED={seed} SYNOD_CHAOS_SECONDS={}", duration.as_secs());
+    let duration = Duration::from_secs(variable("TEST_CHAOS_SECONDS", by_default));
+    println!("TEST_LIVE_SEED={seed} TEST_CHAOS_SECONDS={}", duration.as_secs());
     let mut random = Random::new(seed.wrapping_add(salt));
     // With any seed either the three brokers or the five speak TLS with each other.
     let mut cluster = match seed.wrapping_add(salt) % 2 {

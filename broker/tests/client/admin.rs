@@ -1,5 +1,5 @@
 //! Commands that administer and examine a cluster, against a live broker: one that the test starts,
-//! or the one that `SYNOD_INTEROP_BROKERS` names.
+//! or the one that `TEST_INTEROP_BROKERS` names.
 
 use std::fs::OpenOptions;
 use std::io::Write;

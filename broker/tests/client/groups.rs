@@ -1,5 +1,5 @@
 //! The client's consumer groups against a live broker: one that the test starts, or the one that
-//! `SYNOD_INTEROP_BROKERS` names (for example a real Apache Kafka, see `tests/oracle`).
+//! `TEST_INTEROP_BROKERS` names (for example a real Apache Kafka, see `tests/oracle`).
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};

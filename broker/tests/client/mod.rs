@@ -1,5 +1,5 @@
 //! The client library and its commands against a live broker: one that the test starts, or the one
-//! that `SYNOD_INTEROP_BROKERS` names (for example a real Apache Kafka, see `tests/oracle`).
+//! that `TEST_INTEROP_BROKERS` names (for example a real Apache Kafka, see `tests/oracle`).
 
 mod admin;
 mod consumer_protocol;
@@ -481,7 +481,7 @@ async fn relay(target: Arc<Mutex<String>>) -> std::net::SocketAddr {
 fn a_producer_outlives_kill_9_without_loss_repetition_or_reordering() {
     const RECORDS: usize = 6000;
     const KILLS: usize = 4;
-    if std::env::var_os("SYNOD_INTEROP_BROKERS").is_some() {
+    if std::env::var_os("TEST_INTEROP_BROKERS").is_some() {
         return; // Not ours to kill.
     }
     block_on(async {

@@ -15,7 +15,7 @@ use crate::support::namespaces;
 
 /// Makes a queue of a topic. Apache Kafka has no backoff, and no dead-letter topics.
 fn create(broker: &Broker, topic: &str, flags: &[&str]) {
-    let is_synod = std::env::var_os("SYNOD_INTEROP_BROKERS").is_none();
+    let is_synod = std::env::var_os("TEST_INTEROP_BROKERS").is_none();
     let backoff: &[_] = if is_synod { &["--backoff=0"] } else { &[] };
     printed(broker, &[&["queue", "create", topic, "--no-dead-letters"], backoff, flags].concat());
 }

@@ -28,7 +28,7 @@ pub(super) fn broker() -> Broker {
 
 /// A short lock duration; Apache Kafka allows no less than 15 seconds by default.
 pub(super) fn short_lock_ms() -> &'static str {
-    if std::env::var_os("SYNOD_INTEROP_BROKERS").is_some() { "15000" } else { "2000" }
+    if std::env::var_os("TEST_INTEROP_BROKERS").is_some() { "15000" } else { "2000" }
 }
 
 /// A new group that starts at the first record, with these configs too.

@@ -1,5 +1,5 @@
 //! The client's transactions against a live broker: one that the test starts, or the one that
-//! `SYNOD_INTEROP_BROKERS` names (for example a real Apache Kafka, see `tests/oracle`).
+//! `TEST_INTEROP_BROKERS` names (for example a real Apache Kafka, see `tests/oracle`).
 
 use synod_client::cluster::{Isolation, TopicPartition};
 use synod_client::consumer::{Consumer, ConsumerConfig, GroupConfig, OffsetReset, Start};

@@ -3,8 +3,8 @@
 //!
 //! `oracle.txt` holds the oracle's responses, one line for each case. Without further settings the
 //! suite runs the cases against a `synod serve` of its own and compares; intended differences are
-//! listed in `differences.toml`. With `SYNOD_ORACLE_BROKERS=host:port` it runs them against the
-//! oracle and checks the recorded responses; with `SYNOD_ORACLE_RECORD=1` as well it records them
+//! listed in `differences.toml`. With `TEST_ORACLE_BROKERS=host:port` it runs them against the
+//! oracle and checks the recorded responses; with `TEST_ORACLE_RECORD=1` as well it records them
 //! again.
 
 mod cases;
@@ -25,7 +25,7 @@ const RESIDENT_SIZE_MAX: u64 = 256 << 20;
 
 #[test]
 fn answers_are_the_oracles() {
-    match env::var("SYNOD_ORACLE_BROKERS") {
+    match env::var("TEST_ORACLE_BROKERS") {
         Ok(address) => check_oracle(&address),
         Err(_) => check_synod(),
     }

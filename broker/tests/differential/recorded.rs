@@ -25,11 +25,11 @@ impl Recorded {
         Recorded { file, text, differences: Differences::load(&folder.join("differences.toml")) }
     }
 
-    /// Checks that the oracle still answers so; with `SYNOD_ORACLE_RECORD=1`, records it again.
+    /// Checks that the oracle still answers so; with `TEST_ORACLE_RECORD=1`, records it again.
     pub(crate) fn check_oracle(self, answers: &Answers) {
         let text: String =
             answers.iter().map(|(case, answer)| format!("{case} => {answer}\n")).collect();
-        if env::var("SYNOD_ORACLE_RECORD").is_ok_and(|value| value == "1") {
+        if env::var("TEST_ORACLE_RECORD").is_ok_and(|value| value == "1") {
             fs::write(self.file, text).expect("the recorded answers can be written");
             return;
         }

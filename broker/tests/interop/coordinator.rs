@@ -34,7 +34,7 @@ type Committed = BTreeMap<i32, i64>;
 
 /// How often the coordinator dies.
 fn kill_count() -> u64 {
-    std::env::var("SYNOD_GROUP_KILLS").map_or(2, |count| count.parse().expect("a number"))
+    std::env::var("TEST_GROUP_KILLS").map_or(2, |count| count.parse().expect("a number"))
 }
 
 /// Writes numbers to all partitions in turn until told to stop; each must be acknowledged.

@@ -141,7 +141,7 @@ fn incident(world: &mut World, end: End, round: usize) -> (Incident, [Value; 4])
 }
 
 fn kill_count() -> usize {
-    let count = std::env::var("SYNOD_FAILOVER_KILLS");
+    let count = std::env::var("TEST_FAILOVER_KILLS");
     count.map_or(5, |count| count.parse().expect("a number"))
 }
 

@@ -5,9 +5,9 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Where everything lands: `SYNOD_INTEROP_DIR`, or `target/interop` of the workspace.
+/// Where everything lands: `TEST_INTEROP_DIR`, or `target/interop` of the workspace.
 pub(crate) fn root() -> PathBuf {
-    match env::var("SYNOD_INTEROP_DIR") {
+    match env::var("TEST_INTEROP_DIR") {
         Ok(dir) => PathBuf::from(dir),
         Err(_) => Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/interop"),
     }
@@ -177,7 +177,7 @@ pub(crate) fn java() -> String {
     let recipe = fs::read_to_string(oracle.join("pom.xml")).expect("the oracle's pom.xml");
     let dir = once("java", &recipe, |dir| {
         let hint = "the jars cannot be resolved (are Java 17, Maven and the repository there?)";
-        run(Command::new(oracle.join("oracle")).arg("jars").env("SYNOD_ORACLE_DIR", dir), hint);
+        run(Command::new(oracle.join("oracle")).arg("jars").env("TEST_ORACLE_DIR", dir), hint);
     });
     format!("{}/jars/*", dir.display())
 }

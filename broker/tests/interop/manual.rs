@@ -15,10 +15,10 @@
 //! `systemd.sh` replaces systemd. `dry_run.sh` is for builds, test suites and benchmarks: the shell
 //! executes every line, but these programs only check their arguments. Packages, targets, features
 //! and profiles must exist, each test filter must select a test, and a benchmark's own parser must
-//! accept its flags. In both cases a Rust source file must name each `SYNOD_` variable that a block
+//! accept its flags. In both cases a Rust source file must name each variable of ours that a block
 //! sets. `docs/internals/testing.md` lists the checks.
 //!
-//! `SYNOD_MANUAL_PAGE=docs/topics.md` runs only that page.
+//! `TEST_MANUAL_PAGE=docs/topics.md` runs only that page.
 
 use std::collections::BTreeSet;
 use std::env;
@@ -70,7 +70,7 @@ pub(crate) struct Block {
 #[test]
 #[ignore = "interop: needs kcat, etcdctl, Python, Java, curl, ip, and root or user namespaces"]
 fn the_commands_of_every_page_work() {
-    let only = env::var("SYNOD_MANUAL_PAGE").ok();
+    let only = env::var("TEST_MANUAL_PAGE").ok();
     let mut pages = pages();
     pages.retain(|page| only.as_ref().is_none_or(|only| *only == page.path));
     pages.retain(|page| page.blocks.iter().any(Block::runs));
@@ -110,6 +110,7 @@ fn a_stale_command_fails_its_dry_run() {
         (".ci/fuzz log/fuzz 1 stale", "fuzz/stale: No such file"),
         ("cargo test --test tidy | grep STALE", "page.md:2: the block failed"),
         ("SYNOD_STALE=1 cargo test --test tidy", "page.md:2: nothing reads SYNOD_STALE"),
+        ("TEST_STALE=1 cargo test --test tidy", "page.md:2: nothing reads TEST_STALE"),
     ] {
         let text = format!("<!-- test: with dry_run.sh -->\n```sh\n{command}\n```\n");
         let failure = run(&Page { path: "page.md".into(), blocks: blocks(&text) }).unwrap_err();
@@ -200,10 +201,12 @@ impl Block {
         self.test.as_ref()?.strip_prefix("with ")
     }
 
-    /// The first `SYNOD_` variable that the block sets and no source file has as a string.
+    /// The first `SYNOD_` or `TEST_` variable that the block sets and no source file has as a
+    /// string.
     fn unknown_variable(&self) -> Option<&str> {
         let names = self.text.split_whitespace().filter_map(|it| Some(it.split_once('=')?.0));
-        let mut names = names.filter(|name| name.starts_with("SYNOD_"));
+        let mut names =
+            names.filter(|name| name.starts_with("SYNOD_") || name.starts_with("TEST_"));
         names.find(|name| !sources().contains(&format!("\"{name}\"")))
     }
 

@@ -23,7 +23,7 @@ struct Kafka {
 fn oracle(args: &[&str]) -> String {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/oracle/oracle");
     let mut command = Command::new(script);
-    command.env("SYNOD_ORACLE_DIR", install::java().trim_end_matches("/jars/*")).args(args);
+    command.env("TEST_ORACLE_DIR", install::java().trim_end_matches("/jars/*")).args(args);
     let output = command.output().expect("the script runs");
     assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).expect("text")

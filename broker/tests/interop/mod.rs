@@ -1,7 +1,7 @@
 //! Third-party clients against a live broker. `.ci/test interop` runs these tests.
 //!
 //! Each client is installed once into `target/interop`; a registry that cannot be reached fails the
-//! test that needs it. `SYNOD_INTEROP_BROKERS=host:port` aims the suite at a broker that is already
+//! test that needs it. `TEST_INTEROP_BROKERS=host:port` aims the suite at a broker that is already
 //! running, for example a real Apache Kafka.
 
 mod admin;

@@ -1,4 +1,4 @@
-//! Runs the release command, with its smoke tests, on the binary in `SYNOD_CHAOS_BINARY`.
+//! Runs the release command, with its smoke tests, on the binary in `TEST_CHAOS_BINARY`.
 
 use std::path::Path;
 use std::process::Command;

@@ -58,7 +58,7 @@ impl Drop for Clients {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "manual: takes minutes; a step of .ci/long"]
 async fn rolling_restarts_hang_no_librdkafka_consumer() {
-    let restart_count = variable("SYNOD_RESTARTS", 200);
+    let restart_count = variable("TEST_RESTARTS", 200);
     let mut cluster = TestCluster::start(3).await;
     let mut consumers = Clients::start(&cluster, "consumers", 40).await;
     for node in (1..=3).cycle().take(restart_count as usize) {

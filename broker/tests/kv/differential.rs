@@ -34,7 +34,7 @@ fn answers_are_those_that_etcd_gave() {
 fn etcd_answers_as_recorded() {
     let recorded = fs::read_to_string(RECORDED).expect("the recorded answers");
     let played = with_etcd(|etcd| play(etcd, &recorded));
-    match std::env::var_os("SYNOD_ORACLE_RECORD") {
+    match std::env::var_os("TEST_ORACLE_RECORD") {
         Some(_) => fs::write(RECORDED, played).expect("the answers can be recorded"),
         None => assert_eq!(played, recorded),
     }

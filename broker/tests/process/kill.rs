@@ -15,7 +15,7 @@ use crate::support::wire::{
     Connection, create_topic, new_topic_request, produce_request, read_partition, topic_name,
 };
 
-/// Kills in one run; `SYNOD_KILL_ROUNDS` asks for more.
+/// Kills in one run; `TEST_KILL_ROUNDS` asks for more.
 const ROUNDS: usize = 20;
 
 /// Largest number of acked batches between two kills.
@@ -24,7 +24,7 @@ const ACKED_MAX: u64 = 60;
 #[test]
 fn acked_records_survive_kill_9() {
     let rounds =
-        env::var("SYNOD_KILL_ROUNDS").map_or(ROUNDS, |count| count.parse().expect("a number"));
+        env::var("TEST_KILL_ROUNDS").map_or(ROUNDS, |count| count.parse().expect("a number"));
     let mut random = seeded_random();
     let mut broker = Broker::start();
     let mut connection = Connection::open(broker.kafka());

@@ -51,11 +51,11 @@ fn alter(connection: &mut Connection, topics: u32, round: u32) {
     assert!(response.responses.iter().all(|outcome| outcome.error_code == 0), "{response:?}");
 }
 
-/// `SYNOD_METADATA_RECORDS=1000000 SYNOD_METADATA_TOPICS=1000` with an optimized build for figures.
+/// `TEST_METADATA_RECORDS=1000000 TEST_METADATA_TOPICS=1000` with an optimized build for figures.
 #[test]
 fn a_start_reads_what_holds_and_not_all_that_ever_was() {
-    let records = number("SYNOD_METADATA_RECORDS", 120_000);
-    let topics = number("SYNOD_METADATA_TOPICS", 100);
+    let records = number("TEST_METADATA_RECORDS", 120_000);
+    let topics = number("TEST_METADATA_TOPICS", 100);
     let mut broker = Broker::start();
     let connection = &mut Connection::open(broker.kafka());
     for first in (0..topics).step_by(100) {

@@ -1,5 +1,5 @@
 //! Random operations of all interfaces on the same queues, compared with a model after each one.
-//! `SYNOD_TEST_SEED` chooses them.
+//! `TEST_LIVE_SEED` chooses them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
 //! The reference tables of the manual are generated from the code. These tests fail when a table
-//! is stale, and rewrite it when `SYNOD_UPDATE_GOLDEN` is set.
+//! is stale, and rewrite it when `TEST_UPDATE_GOLDEN` is set.
 
 #[path = "../support/mod.rs"]
 mod support;
@@ -13,7 +13,7 @@ mod settings;
 use std::path::Path;
 use std::{env, fs};
 
-const REWRITE: &str = "SYNOD_UPDATE_GOLDEN";
+const REWRITE: &str = "TEST_UPDATE_GOLDEN";
 
 const END: &str = "<!-- end of generated -->";
 

@@ -20,7 +20,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Names a broker that is already running, for example the oracle, as the target of the tests.
-const EXTERNAL: &str = "SYNOD_INTEROP_BROKERS";
+const EXTERNAL: &str = "TEST_INTEROP_BROKERS";
 
 /// A running broker: one that this test started, or the one that the environment names.
 #[derive(Debug)]
@@ -124,7 +124,7 @@ impl Broker {
         }
     }
 
-    /// The broker named by `SYNOD_INTEROP_BROKERS`, or one started for this test.
+    /// The broker named by `TEST_INTEROP_BROKERS`, or one started for this test.
     pub(crate) fn external_or_start() -> Broker {
         Broker::external_or_start_with(&[])
     }

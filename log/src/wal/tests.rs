@@ -339,7 +339,7 @@ fn fuzz_corpus_matches_the_current_format() {
     second.resize(size, 0);
     files.append(&mut second);
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/fuzz/corpus/wal/golden");
-    if std::env::var_os("SYNOD_LOG_REWRITE_FIXTURES").is_some() {
+    if std::env::var_os("TEST_LOG_REWRITE_FIXTURES").is_some() {
         std::fs::write(path, &files).expect("written");
     }
     assert!(std::fs::read(path).expect("checked in") == files, "the format changed");

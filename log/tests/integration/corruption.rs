@@ -116,9 +116,9 @@ impl Victim {
     }
 }
 
-/// Step between tested positions, from `SYNOD_LOG_STRIDE`. A larger one shortens the run.
+/// Step between tested positions, from `TEST_LOG_STRIDE`. A larger one shortens the run.
 fn stride() -> usize {
-    std::env::var("SYNOD_LOG_STRIDE").ok().and_then(|s| s.parse().ok()).unwrap_or(1)
+    std::env::var("TEST_LOG_STRIDE").ok().and_then(|s| s.parse().ok()).unwrap_or(1)
 }
 
 #[test]

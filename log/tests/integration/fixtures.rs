@@ -1,7 +1,7 @@
 //! Checked-in log directories, which detect changes of the on-disk format and of the handling of
 //! corrupt directories.
 //!
-//! `SYNOD_LOG_REWRITE_FIXTURES=1 cargo test -p synod-log --test integration fixtures` regenerates
+//! `TEST_LOG_REWRITE_FIXTURES=1 cargo test -p synod-log --test integration fixtures` regenerates
 //! them.
 
 use std::collections::BTreeMap;
@@ -154,7 +154,7 @@ fn corrupted() -> BTreeMap<&'static str, Files> {
 }
 
 fn rewrite() -> bool {
-    std::env::var_os("SYNOD_LOG_REWRITE_FIXTURES").is_some()
+    std::env::var_os("TEST_LOG_REWRITE_FIXTURES").is_some()
 }
 
 fn load(name: &str) -> Files {

@@ -264,7 +264,7 @@ fn the_golden_journal_still_opens() {
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/journal-1");
     let disk = MemoryStorage::new(1);
     let path = Path::new("/journal");
-    if std::env::var_os("SYNOD_WRITE_GOLDEN").is_some() {
+    if std::env::var_os("TEST_WRITE_GOLDEN").is_some() {
         write_golden(&disk, path);
         let content = disk.content(path).unwrap();
         let used = content.iter().rposition(|byte| *byte != 0).unwrap() + 1;

@@ -1,5 +1,5 @@
 //! The log against a naive model in memory: random steps, restarts, kills and power cuts over the
-//! simulated disk. `SYNOD_LOG_SEED` runs one seed, which a failure prints.
+//! simulated disk. `TEST_LOG_SEED` runs one seed, which a failure prints.
 
 mod transactions;
 
@@ -56,7 +56,7 @@ struct Run {
 impl Drop for Run {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!("failed with SYNOD_LOG_SEED={}; last steps:", self.seed);
+            eprintln!("failed with TEST_LOG_SEED={}; last steps:", self.seed);
             for step in self.steps.iter().rev().take(25).rev() {
                 eprintln!("  {step}");
             }
@@ -522,7 +522,7 @@ fn run(seed: u64, step_count: usize) {
 }
 
 fn only_seed() -> Option<u64> {
-    std::env::var("SYNOD_LOG_SEED").ok()?.parse().ok()
+    std::env::var("TEST_LOG_SEED").ok()?.parse().ok()
 }
 
 #[test]
@@ -531,7 +531,7 @@ fn the_log_behaves_like_its_model() {
         return run(seed, 2000);
     }
     let seed_count: u64 =
-        std::env::var("SYNOD_LOG_SEED_COUNT").ok().and_then(|n| n.parse().ok()).unwrap_or(600);
+        std::env::var("TEST_LOG_SEED_COUNT").ok().and_then(|n| n.parse().ok()).unwrap_or(600);
     for seed in 0..seed_count {
         run(seed, 400);
     }

@@ -205,7 +205,7 @@ fn directory_entries_are_created_listed_renamed_and_removed() {
     assert!(storage.free_size(dir.path()).unwrap() > 0);
 }
 
-const LOCK_PATH: &str = "SYNOD_TEST_LOCK_PATH";
+const LOCK_PATH: &str = "TEST_LOCK_PATH";
 
 /// Not a test by itself: the child process of the next test runs it.
 #[test]

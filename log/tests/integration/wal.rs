@@ -1,6 +1,6 @@
 //! Logs, a journal and a WAL on one disk, against a naive model: random appends, rounds, segment
 //! syncs, truncations and file reuse, with a power loss at any operation. Nothing acknowledged is
-//! lost, and no truncated batch reappears. `SYNOD_LOG_SEED` runs one seed, which a failure prints.
+//! lost, and no truncated batch reappears. `TEST_LOG_SEED` runs one seed, which a failure prints.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -435,7 +435,7 @@ fn run(seed: u64) -> Seen {
     impl Drop for Name {
         fn drop(&mut self) {
             if std::thread::panicking() {
-                eprintln!("failed with SYNOD_LOG_SEED={}", self.0);
+                eprintln!("failed with TEST_LOG_SEED={}", self.0);
             }
         }
     }
@@ -451,7 +451,7 @@ fn run(seed: u64) -> Seen {
 
 #[test]
 fn acked_batches_survive_and_truncated_batches_never_reappear() {
-    if let Ok(seed) = std::env::var("SYNOD_LOG_SEED") {
+    if let Ok(seed) = std::env::var("TEST_LOG_SEED") {
         println!("{:?}", run(seed.parse().expect("a number")));
         return;
     }

@@ -1,7 +1,7 @@
 //! A coordinator and its log without a broker: any order of requests, lost leaderships and late
 //! markers. Every record in the log is checked.
 //!
-//! `SYNOD_SEEDS=n` runs `n` schedules, and `SYNOD_SEED=n` runs only seed `n`.
+//! `TEST_SEEDS=n` runs `n` schedules, and `TEST_SEED=n` runs only seed `n`.
 
 mod awaited_offsets;
 mod late;
@@ -567,8 +567,8 @@ fn run(seed: u64) {
 #[test]
 fn outcomes_are_final_epochs_never_decrease_and_no_transaction_hangs() {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());
-    match number("SYNOD_SEED") {
+    match number("TEST_SEED") {
         Some(seed) => run(seed),
-        None => (0..number("SYNOD_SEEDS").unwrap_or(300)).for_each(run),
+        None => (0..number("TEST_SEEDS").unwrap_or(300)).for_each(run),
     }
 }

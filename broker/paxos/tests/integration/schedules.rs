@@ -2,8 +2,8 @@
 //! suffix of the unsynced writes, corruption, trimming, changes of replicas.
 //!
 //! A failing seed is printed; rerun it alone with
-//! `SYNOD_SEED=n cargo test -p synod-paxos --test integration schedules::`, and with
-//! `SYNOD_TRACE=1` to see every output. `SYNOD_SEEDS=n` runs that many instead of the usual number.
+//! `TEST_SEED=n cargo test -p synod-paxos --test integration schedules::`, and with
+//! `TEST_TRACE=1` to see every output. `TEST_SEEDS=n` runs that many instead of the usual number.
 
 use std::collections::BTreeMap;
 
@@ -38,16 +38,16 @@ fn number(name: &str) -> Option<u64> {
 
 fn run(seed: u64) -> Result<Schedule, String> {
     let mut schedule = Schedule::new(seed, tight_config);
-    schedule.traced = number("SYNOD_TRACE").is_some();
+    schedule.traced = number("TEST_TRACE").is_some();
     schedule.run()?;
     Ok(schedule)
 }
 
 #[test]
 fn every_schedule_is_safe_and_makes_progress_after_the_faults() {
-    let seeds = match number("SYNOD_SEED") {
+    let seeds = match number("TEST_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("SYNOD_SEEDS").unwrap_or(SEED_COUNT),
+        None => 0..number("TEST_SEEDS").unwrap_or(SEED_COUNT),
     };
     let alone = seeds.end - seeds.start == 1;
     let mut reached = BTreeMap::new();
@@ -58,7 +58,7 @@ fn every_schedule_is_safe_and_makes_progress_after_the_faults() {
                     *reached.entry(what).or_insert(0) += count;
                 }
             }
-            Err(error) => panic!("seed {seed}: {error}\nrerun: SYNOD_SEED={seed}"),
+            Err(error) => panic!("seed {seed}: {error}\nrerun: TEST_SEED={seed}"),
         }
     }
     println!("{reached:#?}");

@@ -1,6 +1,6 @@
 //! Services over three replicas on simulated disks, in any order of events.
 //!
-//! `SYNOD_SEEDS=n` runs `n` schedules, and `SYNOD_SEED=n` runs only seed `n`.
+//! `TEST_SEEDS=n` runs `n` schedules, and `TEST_SEED=n` runs only seed `n`.
 
 pub(crate) mod counters;
 

@@ -31,15 +31,15 @@ pub fn image(name: &str) -> MetadataImage {
     image
 }
 
-/// Runs `count` seeds, unless `SYNOD_SEED` or `SYNOD_SEEDS` overrides that.
+/// Runs `count` seeds, unless `TEST_SEED` or `TEST_SEEDS` overrides that.
 pub fn each_seed(count: u64, run_seed: impl Fn(u64) + std::panic::RefUnwindSafe) {
-    let one = std::env::var("SYNOD_SEED").ok().and_then(|seed| seed.parse().ok());
-    let more = std::env::var("SYNOD_SEEDS").ok().and_then(|count| count.parse().ok());
+    let one = std::env::var("TEST_SEED").ok().and_then(|seed| seed.parse().ok());
+    let more = std::env::var("TEST_SEEDS").ok().and_then(|count| count.parse().ok());
     let seeds = one.map_or(1..more.unwrap_or(count) + 1, |seed: u64| seed..seed + 1);
     for seed in seeds {
         let result = std::panic::catch_unwind(|| run_seed(seed));
         if let Err(panic) = result {
-            eprintln!("seed {seed}: run again with SYNOD_SEED={seed}");
+            eprintln!("seed {seed}: run again with TEST_SEED={seed}");
             std::panic::resume_unwind(panic);
         }
     }

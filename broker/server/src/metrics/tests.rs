@@ -226,11 +226,11 @@ fn exposition_matches_the_golden_file() {
     let is_fixed = |line: &&str| !varies.iter().any(|name| line.contains(name));
     let fixed: String = text.lines().filter(is_fixed).map(|line| format!("{line}\n")).collect();
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/metrics/golden.prom");
-    if std::env::var_os("SYNOD_UPDATE_GOLDEN").is_some() {
+    if std::env::var_os("TEST_UPDATE_GOLDEN").is_some() {
         std::fs::write(path, &fixed).expect("write the golden file");
     }
     let golden = std::fs::read_to_string(path).expect("the golden file");
-    assert_eq!(fixed, golden, "SYNOD_UPDATE_GOLDEN=1 rewrites it");
+    assert_eq!(fixed, golden, "TEST_UPDATE_GOLDEN=1 rewrites it");
 }
 
 #[test]

@@ -62,7 +62,7 @@ async fn no_resource_grows_while_a_cluster_ages_under_faults() {
     ledger.add_sender(Guarantee::Exact, ProducerConfig::default(), load).await.expect("a sender");
 
     let started = Instant::now();
-    let end = started + Duration::from_secs(variable("SYNOD_SOAK_SECONDS", SECONDS));
+    let end = started + Duration::from_secs(variable("TEST_SOAK_SECONDS", SECONDS));
     let mut workloads = JoinSet::new();
     for (churn, pause) in WORKLOADS {
         let kv = cluster.kv(1).expect("a KV listener").to_owned();

@@ -73,17 +73,17 @@ const BROKER_ARGS: [&str; 10] = [
 /// Time between two writes of a client to a topic. Transactions, reads and swaps take four times as
 /// long. The stall of a failover is enough to fill a client's five batches in flight.
 fn pace_ms() -> u64 {
-    variable("SYNOD_COMBINED_PACE_MS", 40)
+    variable("TEST_COMBINED_PACE_MS", 40)
 }
 
 #[test]
 #[ignore = "interop"]
 fn guarantees_hold_for_real_clients_through_faults_and_membership_changes() {
     CLIENTS.iter().for_each(|client| client.install());
-    let (first, runs) = (variable("SYNOD_TEST_SEED", 1), variable("SYNOD_COMBINED_RUNS", 1));
+    let (first, runs) = (variable("TEST_LIVE_SEED", 1), variable("TEST_COMBINED_RUNS", 1));
     let is_done = AtomicBool::new(false);
     let failures: Vec<String> = thread::scope(|scope| {
-        for _ in 0..variable("SYNOD_COMBINED_BUSY_THREADS", 0) {
+        for _ in 0..variable("TEST_COMBINED_BUSY_THREADS", 0) {
             scope.spawn(|| {
                 while !is_done.load(Ordering::Relaxed) {
                     std::hint::spin_loop()
@@ -99,7 +99,7 @@ fn guarantees_hold_for_real_clients_through_faults_and_membership_changes() {
 
 /// Prints one line that begins with `RUN`. A failed run does not end the series.
 fn failure_of(seed: u64) -> Option<String> {
-    println!("SYNOD_TEST_SEED={seed}");
+    println!("TEST_LIVE_SEED={seed}");
     let started = Instant::now();
     let outcome = thread::spawn(move || {
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
@@ -110,7 +110,7 @@ fn failure_of(seed: u64) -> Option<String> {
     println!("RUN seed {seed}, {} s: {summary}", started.elapsed().as_secs());
     let panic = outcome.err()?;
     let cause = panic.downcast_ref().map(String::as_str).or(panic.downcast_ref().copied());
-    Some(format!("SYNOD_TEST_SEED={seed} failed: {}", cause.unwrap_or_default()))
+    Some(format!("TEST_LIVE_SEED={seed} failed: {}", cause.unwrap_or_default()))
 }
 
 async fn run(seed: u64) -> String {

@@ -33,7 +33,7 @@ pub(super) async fn inject(
 ) -> Vec<Fault> {
     let faults =
         Fault::ALL.into_iter().cycle().skip(random.below(Fault::ALL.len() as u64) as usize);
-    let faults: Vec<_> = faults.take(variable("SYNOD_COMBINED_OUTAGES", 2) as usize).collect();
+    let faults: Vec<_> = faults.take(variable("TEST_COMBINED_OUTAGES", 2) as usize).collect();
     wait_for_progress(&cluster.bootstrap(), register, drivers).await;
     for fault in faults.iter().copied() {
         let (node, started) = (1 + random.below(3) as u32, Instant::now());

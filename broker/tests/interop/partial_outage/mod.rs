@@ -117,7 +117,7 @@ async fn clients_leave_a_controller_that_cannot_send_to_its_peers() {
 #[ignore = "manual: takes five minutes; a step of .ci/long"]
 async fn clients_recover_from_every_partial_outage() {
     use Fault::{CannotReceive, CannotSend, FullDisk, HungDisk, HungSyncs, Isolated, WrongMtu};
-    let filter = env::var("SYNOD_OUTAGE_CASES").unwrap_or_default();
+    let filter = env::var("TEST_OUTAGE_CASES").unwrap_or_default();
     let faults = [HungDisk, HungSyncs, FullDisk, Isolated, CannotSend, CannotReceive, WrongMtu];
     let mut cases =
         [false, true].map(|is_controller| faults.map(|it| (it, is_controller))).concat();

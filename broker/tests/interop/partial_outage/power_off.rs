@@ -24,7 +24,7 @@ const ROWS: [(Client, &str); 5] = [
 ];
 
 /// Set for the run of a test inside its own network namespace.
-const INSIDE: &str = "SYNOD_TEST_IN_NAMESPACE";
+const INSIDE: &str = "TEST_IN_NAMESPACE";
 
 /// Routing table 9 leads to a link on which no host responds. A `blackhole` route would report an
 /// error to the sender. librdkafka's resolver needs an IPv4 address other than 127.0.0.1.
@@ -54,7 +54,7 @@ fn rerun_in_namespaces() {
     let script = format!("{NETWORK}\n\"$0\" --ignored --nocapture --exact \"$1\"");
     let mut shell = namespaces::bash(&script);
     shell.arg(env::current_exe().expect("a path")).arg(thread::current().name().expect("a test"));
-    shell.env(INSIDE, "1").env("SYNOD_INTEROP_DIR", install::root());
+    shell.env(INSIDE, "1").env("TEST_INTEROP_DIR", install::root());
     assert!(shell.status().expect("timeout and unshare are installed").success());
 }
 

@@ -1,4 +1,4 @@
-//! Restarts all brokers and all workers while jobs run. `SYNOD_JOB_SECONDS` is the least duration
+//! Restarts all brokers and all workers while jobs run. `TEST_JOB_SECONDS` is the least duration
 //! of the long jobs, which in any case run from before the first restart until after the last.
 
 use std::fs;
@@ -109,7 +109,7 @@ fn rolling_restart_of_brokers_and_workers_repeats_no_job_and_makes_no_dead_lette
     let mut generations = vec![site.start_workers()];
     site.send("long", 1);
     site.expect_all("started");
-    let end = Instant::now() + Duration::from_secs(variable("SYNOD_JOB_SECONDS", 0));
+    let end = Instant::now() + Duration::from_secs(variable("TEST_JOB_SECONDS", 0));
     generations.push(site.start_workers());
     for node in 1..=3 {
         site.send(&format!("broker{node}"), 15);

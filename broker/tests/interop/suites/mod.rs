@@ -67,7 +67,7 @@ impl End {
 #[test]
 #[ignore = "manual: the suites of other clients take half an hour"]
 fn suites_of_the_clients() {
-    let only = env::var("SYNOD_SUITE_TESTS").ok();
+    let only = env::var("TEST_SUITE_TESTS").ok();
     let mut expected = Differences::load(&folder().join("expected.toml"));
     let known: Vec<String> = expected.unmet().into_iter().map(str::to_owned).collect();
     let mut wrong = Vec::new();

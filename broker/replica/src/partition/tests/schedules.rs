@@ -1,6 +1,6 @@
 //! Random schedules of replica events and faults, checked after all faults are healed.
 //!
-//! `SYNOD_SEEDS=n` runs `n` seeds, and `SYNOD_SEED=n` runs only seed `n`.
+//! `TEST_SEEDS=n` runs `n` seeds, and `TEST_SEED=n` runs only seed `n`.
 
 use crate::testing::each_seed;
 use synod_log::random::Random;
