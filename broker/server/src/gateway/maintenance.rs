@@ -1,11 +1,13 @@
 //! The background work for queues: migrating those of earlier releases, expiring old jobs, and
-//! deleting finished records. A step that fails is repeated in a later pass.
+//! deleting finished records. A step that fails is repeated in a later pass, and does not keep
+//! the steps for other queues from running.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
+use futures_util::{StreamExt, stream};
 use synod_cluster::controller::queues::QueueRequest;
 use synod_cluster::kafka_config::group_config_table::MAX_AGE;
 use synod_cluster::metadata::queue::QueueImage;
@@ -30,6 +32,9 @@ const PASS_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Only every so many passes look at partitions that are smaller than a segment, and at old jobs.
 const FULL_PASS_PERIOD: u64 = 10;
+
+/// Steps that run at once. One that gets no response takes [`leader::TIMEOUT`] to fail.
+const CONCURRENCY: usize = 64;
 
 /// What an image gives to do. It is searched again only when the metadata has changed.
 #[derive(Debug, Default)]
@@ -72,36 +77,44 @@ pub(super) async fn run(broker: &Broker) {
         }
         let is_full = number.is_multiple_of(FULL_PASS_PERIOD);
         if image.controller_id() == Some(broker.id()) {
-            report("migrate a queue", migrate(broker, &work.released).await);
+            let steps = work.released.iter().map(|name| migrate(broker, name));
+            run_all("migrate a queue", steps.collect()).await;
         }
         if is_full {
-            report("expire old jobs", expire(broker, &work.with_max_age).await);
+            expire(broker, &work.with_max_age).await;
         }
-        let deleted = delete_finished(broker, &work.with_finished_retention, is_full).await;
-        report("delete finished records", deleted);
+        delete_finished(broker, &work.with_finished_retention, is_full).await;
     }
 }
 
-fn report(work: &str, result: Result<(), JobError>) {
-    if let Err(error) = result {
-        tracing::info!(%error, "cannot {work} now; retrying later");
+/// Returns the results of the steps that succeed. The failures share one log line.
+async fn run_all<T>(work: &str, steps: Vec<impl Future<Output = Result<T, JobError>>>) -> Vec<T> {
+    let mut results = stream::iter(steps).buffer_unordered(CONCURRENCY);
+    let mut values = Vec::new();
+    let mut errors = Vec::new();
+    while let Some(result) = results.next().await {
+        match result {
+            Ok(value) => values.push(value),
+            Err(error) => errors.push(error),
+        }
     }
+    if let Some(error) = errors.first() {
+        tracing::info!(%error, failed = errors.len(), "cannot {work} now; retrying later");
+    }
+    values
 }
 
 /// Only a group's coordinator knows its topics, so the controller cannot do this by itself.
-async fn migrate(broker: &Broker, groups: &[Arc<str>]) -> Result<(), JobError> {
+async fn migrate(broker: &Broker, name: &str) -> Result<(), JobError> {
     let image = broker.image();
-    for name in groups {
-        let Some(coordinator) = broker.calls().group_coordinator(name) else { break };
-        let ids =
-            leader::repeat(broker, coordinator, || ReadTopics(name.to_string()), leader::ready)
-                .await?;
-        let topics = ids.into_iter().filter_map(|id| image.topic_by_id(TopicId::from_bytes(id)));
-        let topics = BTreeSet::from_iter(topics.map(|topic| topic.name.to_string()));
-        if !topics.is_empty() {
-            submit(broker, QueueRequest::Adopt { name: name.to_string(), topics }).await?;
-            tracing::info!(queue = %shown(name), "migrated a queue of an earlier release");
-        }
+    let Some(coordinator) = broker.calls().group_coordinator(name) else { return Ok(()) };
+    let ids =
+        leader::repeat(broker, coordinator, || ReadTopics(name.into()), leader::ready).await?;
+    let topics = ids.into_iter().filter_map(|id| image.topic_by_id(TopicId::from_bytes(id)));
+    let topics = BTreeSet::from_iter(topics.map(|topic| topic.name.to_string()));
+    if !topics.is_empty() {
+        submit(broker, QueueRequest::Adopt { name: name.into(), topics }).await?;
+        tracing::info!(queue = %shown(name), "migrated a queue of an earlier release");
     }
     Ok(())
 }
@@ -112,16 +125,15 @@ fn led(broker: &Broker, key: PartitionKey) -> Option<Arc<PartitionView>> {
     (view.leading_round().is_some() && view.start() < view.high_watermark()).then_some(view)
 }
 
-async fn expire(broker: &Broker, queues: &[Arc<QueueImage>]) -> Result<(), JobError> {
+async fn expire(broker: &Broker, queues: &[Arc<QueueImage>]) {
     let image = broker.image();
+    let mut steps = Vec::new();
     for queue in queues {
         let mut keys = target::partitions_of(&image, queue);
         keys.retain(|key| led(broker, *key).is_some());
-        for key in keys {
-            expiry::expire(broker, &queue.name, key).await?;
-        }
+        steps.extend(keys.into_iter().map(|key| expiry::expire(broker, &queue.name, key)));
     }
-    Ok(())
+    run_all("expire old jobs", steps).await;
 }
 
 /// The age from which a topic's finished records may be deleted now.
@@ -134,37 +146,44 @@ fn finished_retention_ms(image: &MetadataImage, topic: &TopicImage) -> Option<u6
     (!is_kept).then_some(age_ms)
 }
 
-async fn delete_finished(
-    broker: &Broker,
-    topics: &[Arc<TopicImage>],
-    is_full: bool,
-) -> Result<(), JobError> {
+async fn delete_finished(broker: &Broker, topics: &[Arc<TopicImage>], is_full: bool) {
+    const WORK: &str = "delete finished records";
     let image = broker.image();
-    let mut due = Vec::new();
+    let mut searches = Vec::new();
     for topic in topics {
         let Some(age_ms) = finished_retention_ms(&image, topic) else { continue };
         for view in target::partitions(topic).filter_map(|key| led(broker, key)) {
             let config = view.config();
             if config.delete && (is_full || view.reader().size() >= config.segment_size.into()) {
-                let end = expiry::end_of_older(broker, view.key(), age_ms).await?;
-                due.extend((end > view.start()).then(|| (view.clone(), end)));
+                searches.push(async move {
+                    let old_end = expiry::end_of_older(broker, view.key(), age_ms).await?;
+                    Ok((view, old_end))
+                });
             }
         }
     }
+    let mut due = run_all(WORK, searches).await;
+    due.retain(|(view, old_end)| *old_end > view.start());
+
     let topics =
         Vec::from_iter(BTreeSet::from_iter(due.iter().map(|(view, _)| TopicId::of(view.key()))));
-    let Some(readers) = readers(broker, &image, &topics).await? else { return Ok(()) };
-    for (view, old_end) in due {
+    let readers = match readers(broker, &image, &topics).await {
+        Ok(Some(readers)) => readers,
+        Ok(None) => return,
+        Err(error) => return tracing::info!(%error, "cannot {WORK} now; retrying later"),
+    };
+    let mut trims = Vec::new();
+    for (view, old_end) in &due {
         let key = view.key();
         let Ok(index) = topics.binary_search(&TopicId::of(key)) else { continue };
-        let end = finished_end(key.partition, &readers[index]).min(old_end);
-        let applies = |image: &MetadataImage| {
+        let end = finished_end(key.partition, &readers[index]).min(*old_end);
+        let applies = move |image: &MetadataImage| {
             let topic = image.topic_by_id(TopicId::of(key));
             topic.is_some_and(|topic| finished_retention_ms(image, topic).is_some())
         };
-        holds::trim(broker, &view, end, applies).await?;
+        trims.push(holds::trim(broker, view, end, applies));
     }
-    Ok(())
+    run_all(WORK, trims).await;
 }
 
 /// Any group can read any topic, so all coordinators must respond.
@@ -188,4 +207,37 @@ async fn readers(
 fn finished_end(partition: u32, readers: &Readers) -> u64 {
     let floor = readers.floors.get(partition as usize).copied();
     floor.filter(|_| !readers.share_groups.is_empty()).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use futures_util::FutureExt;
+    use futures_util::future::BoxFuture;
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    fn failure() -> Result<u32, JobError> {
+        Err(leader::unavailable("no leader"))
+    }
+
+    #[test]
+    fn a_step_that_fails_does_not_end_the_pass() {
+        let steps = [failure(), Ok(1), failure(), Ok(2)].map(ready);
+        let mut values = run_all("test", steps.into()).now_or_never().unwrap();
+        values.sort_unstable();
+        assert_eq!(values, [1, 2]);
+    }
+
+    #[tokio::test]
+    async fn a_step_that_waits_does_not_hold_up_later_ones() {
+        let (done, is_done) = oneshot::channel();
+        let steps: Vec<BoxFuture<'_, _>> = vec![
+            is_done.map(|_| failure()).boxed(),
+            async { done.send(()).map(|()| 1).or_else(|()| failure()) }.boxed(),
+        ];
+        assert_eq!(run_all("test", steps).await, [1]);
+    }
 }
