@@ -65,11 +65,8 @@ impl TestCluster {
     pub(crate) async fn start_with_tls(broker_count: u32) -> TestCluster {
         let directory = tempfile::tempdir().expect("a temporary directory");
         crate::support::guarded::prepare(directory.path(), "cert . --nodes 1,2,3,4,5");
-        let files = [
-            ("certificate", "node-{node}.pem"),
-            ("key", "node-{node}.key"),
-            ("ca_file", "ca.pem"),
-        ];
+        let files =
+            [("certificate", "node-{node}.pem"), ("key", "node-{node}.key"), ("ca_file", "ca.pem")];
         let [certificate, key, authority] = files.map(|(key, file)| {
             format!("--set=peers.{key}={}", directory.path().join(file).display())
         });

@@ -7,9 +7,11 @@ use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use rustix::process::Signal;
+use serde_json::Value;
 use synod_log::journal::{JournalRecord, JournalStore};
 use synod_log::key::PartitionKey;
 use synod_log::{DataDir, OsStorage};
+use synod_replica::metadata_quorum::METADATA_KEY;
 
 use super::{Kept, Place, WAIT_TIMEOUT, copy_tree, refused, says, synod, unhealthy};
 use crate::support::broker::Broker;
@@ -46,12 +48,26 @@ fn without_third(place: &Place) -> Vec<Broker> {
     brokers
 }
 
+/// Waits until broker 2 has journaled that all metadata so far is decided. The metadata log and the
+/// partitions do that independently.
+fn wait_for_witness_of_metadata(place: &Place, witness: &Broker) {
+    let listing = synod(witness, &["cluster", "paxos", "__cluster_metadata", "--json"], "");
+    let replicas: Vec<Value> = serde_json::from_str(&listing).expect("JSON");
+    let ends = replicas.iter().filter_map(|replica| replica["decided_end"].as_u64());
+    let end = ends.max().expect("a replica responds");
+    wait_until("the metadata's decided end is journaled", || {
+        let journal = JournalStore::read(&OsStorage, &place.dir("2").join("journal"));
+        journal.is_ok_and(|journal| journal[&METADATA_KEY].decided_end >= end)
+    });
+}
+
 /// Writes the record `lost`, and kills broker 2 once it has journaled that it is decided.
 fn kill_witness(place: &Place, brokers: &mut [Broker]) -> PartitionKey {
     synod(&brokers[0], &["produce", "kept"], "lost\n");
     let decided = || {
         let journal = JournalStore::read(&OsStorage, &place.dir("2").join("journal")).ok()?;
-        journal.into_iter().find(|(_, it)| it.decided_end == 2).map(|(key, _)| key)
+        let mut replicas = journal.into_iter().filter(|(key, _)| *key != METADATA_KEY);
+        replicas.find(|(_, it)| it.decided_end == 2).map(|(key, _)| key)
     };
     wait_until("the decided end is journaled", || decided().is_some());
     brokers[1].kill();
@@ -109,6 +125,7 @@ fn broker_with_diverged_metadata_does_not_serve_and_unsafe_recovery_restores_its
     copy_tree(&place.dir("1"), &place.dir("snapshot"));
     brokers[0].signal(Signal::CONT);
     synod(&brokers[1], &["topic", "create", "later", "-r", "2"], "");
+    wait_for_witness_of_metadata(&place, &brokers[1]);
     kill_witness(&place, &mut brokers);
     brokers[0].kill();
     fs::remove_dir_all(place.dir("1")).expect("removed");
