@@ -16,7 +16,8 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
         View::<Vec<ListedBroker>>::load(&request, CommandLine::new("cluster brokers")).await?;
     let listed = view.report.iter().find(|it| it.status.id.to_string() == id);
     let listed = listed.ok_or_else(|| Problem::not_found(format!("there is no broker {id}")))?;
-    let (broker, has_settings) = (&listed.status, request.query().flag("settings"));
+    let broker = &listed.status;
+    let has_settings = request.query().flag("settings");
     let is_up = !broker.lost && listed.error.is_none();
     let directory = if is_up { admin.log_dirs(broker.id).await?.pop() } else { None };
     let mut replicas = Vec::from_iter(directory.iter().flat_map(|it| &it.replicas));

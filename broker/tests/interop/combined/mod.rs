@@ -80,7 +80,8 @@ fn pace_ms() -> u64 {
 #[ignore = "interop"]
 fn guarantees_hold_for_real_clients_through_faults_and_membership_changes() {
     CLIENTS.iter().for_each(|client| client.install());
-    let (first, runs) = (variable("TEST_LIVE_SEED", 1), variable("TEST_COMBINED_RUNS", 1));
+    let first = variable("TEST_LIVE_SEED", 1);
+    let runs = variable("TEST_COMBINED_RUNS", 1);
     let is_done = AtomicBool::new(false);
     let failures: Vec<String> = thread::scope(|scope| {
         for _ in 0..variable("TEST_COMBINED_BUSY_THREADS", 0) {
