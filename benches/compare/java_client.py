@@ -298,7 +298,7 @@ def start_systems(
                 started.append(System(f"{name}-{label}", cluster))
         for mode in arguments.kafka:
             progress(f"starting kafka-{mode}")
-            options = (work, jars, arguments.brokers, KAFKA_VARIANTS[mode], None)
+            options = (work, jars, arguments.brokers, KAFKA_VARIANTS[mode])
             cluster = start_cluster(stack, systems.Kafka, *options)
             started.append(System(f"kafka-{mode}", cluster, is_kafka=True))
         for layout in arguments.bare:

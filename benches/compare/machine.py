@@ -63,15 +63,6 @@ def between(before: Reading, after: Reading) -> dict[str, float]:
     return told
 
 
-def text(told: dict[str, float]) -> str:
-    """For one line of a table."""
-    parts = [f"{state} {told[state]:.0%}" for state in ("idle", "iowait", "steal")]
-    if "device_busy" in told:
-        rate = told["device_megabytes_per_second"]
-        parts.append(f"device {rate:.0f} MB/s, busy {told['device_busy']:.0%}")
-    return "machine: " + ", ".join(parts)
-
-
 @contextmanager
 def resident_free_memory(size: int) -> Iterator[None]:
     """Keeps about `size` bytes of free memory from going back to a virtual machine's host.

@@ -119,9 +119,7 @@ def start(stack: ExitStack, arguments: argparse.Namespace, work: Path) -> list[Q
     for mode in arguments.kafka:
         name, variant = f"kafka-{mode}", java_client.KAFKA_VARIANTS[mode]
         progress(f"starting {name}")
-        cluster = start_cluster(
-            stack, java_client.systems.Kafka, work, jars, BROKERS, variant, None
-        )
+        cluster = start_cluster(stack, java_client.systems.Kafka, work, jars, BROKERS, variant)
         queues.append(Queue(name, System(name, cluster, is_kafka=True), client, "share", *load))
     if arguments.rabbitmq:
         progress("starting rabbitmq")

@@ -1,5 +1,4 @@
-"""Starts and stops what is measured: Synod, Apache Kafka, NATS JetStream. Each in a directory of its
-own, on free ports of loopback; everything that was started is stopped by its process."""
+"""Starts and stops Synod and Apache Kafka, each in its own directory and on free loopback ports."""
 
 import os
 import pathlib
@@ -11,7 +10,6 @@ import time
 import serve
 
 HERE = pathlib.Path(__file__).resolve().parent
-ROOT = HERE.parent.parent
 TICKS = os.sysconf("SC_CLK_TCK")
 
 # What Kafka's own start scripts give the JVM. Its settings are the defaults, but for replication and
@@ -21,12 +19,6 @@ KAFKA_JVM = (
     "-XX:InitiatingHeapOccupancyPercent=35 -XX:+ExplicitGCInvokesConcurrent "
     "-XX:MaxInlineLevel=15 -Djava.awt.headless=true"
 ).split()
-
-# Topics have rules. The cluster has none and stays open, to Kafka's controller and to rules.py.
-AUTHORIZER = (
-    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-    "allow.everyone.if.no.acl.found=true",
-)
 
 
 def free_ports(count):
@@ -48,22 +40,6 @@ class System:
         self.directory.mkdir(parents=True)
         self.processes = []
         self.bootstrap = ""
-        # What clients need beside the address: options of commands, and the environment of load.c.
-        self.options = []
-        self.environment = dict(os.environ)
-
-    def certify(self, synod: pathlib.Path) -> pathlib.Path:
-        """Makes an authority that the clients trust. Returns a file with a broker's key and
-        certificate."""
-        folder = self.directory / "tls"
-        subprocess.run([synod, "cert", folder], check=True, stdout=subprocess.DEVNULL)
-        identity, properties = folder / "identity.pem", folder / "client.properties"
-        identity.write_text("".join((folder / f"node-1.{it}").read_text() for it in ("key", "pem")))
-        trust = f"ssl.truststore.type=PEM\nssl.truststore.location={folder}/ca.pem\n"
-        properties.write_text(f"security.protocol=SSL\n{trust}")
-        self.options = ["--command-config", properties]
-        self.environment["LOAD_AUTHORITY"] = str(folder / "ca.pem")
-        return identity
 
     def spawn(self, name, command, **more):
         log = open(self.directory / f"{name}.log", "wb")
@@ -102,14 +78,6 @@ class System:
             total += int(fields[11]) + int(fields[12])
         return total / TICKS
 
-    def resident_mib(self):
-        total = 0
-        for pid in self.pids():
-            for line in pathlib.Path(f"/proc/{pid}/status").read_text().splitlines():
-                if line.startswith("VmRSS:"):
-                    total += int(line.split()[1])
-        return total / 1024
-
     def stop(self):
         for process in self.processes:
             if process.poll() is None:
@@ -134,19 +102,13 @@ class Synod(System):
         for n in range(brokers):
             command = [binary, "serve", "--data-dir", self.directory / f"data-{n + 1}"]
             command += ["--http-listen", "127.0.0.1:0"]
-            if variant == "tls":
-                command += ["--set", f"listeners=SSL://127.0.0.1:{kafka[n]}"]
-                command += ["--set", f"tls.certificate={self.certify(binary)}"]
-            else:
-                command += ["--listen", f"127.0.0.1:{kafka[n]}"]
+            command += ["--listen", f"127.0.0.1:{kafka[n]}"]
             if variant == "nowal":
                 command += ["--set", "storage.wal_size=0"]
             if variant in ("always", "never"):
                 command += ["--set", f"storage.wal_bypass={variant}"]
             if variant == "oneshard":
                 command += ["--shards", "1"]
-            if variant == "rules":
-                command += [f"--set={setting}" for setting in AUTHORIZER]
             if brokers > 1:
                 command += ["--node-id", str(n + 1), "--cluster", cluster]
             else:
@@ -158,24 +120,8 @@ class Synod(System):
         self.bootstrap = ",".join(f"127.0.0.1:{port}" for port in kafka)
 
 
-class Sink(System):
-    """Answers producers and keeps nothing: what the client reaches with a broker for free."""
-
-    def __init__(self, directory, binary):
-        super().__init__("sink-1", directory)
-        self.brokers = 1
-        self.binary = binary
-
-    def offer(self, partitions):
-        """From now on its topics have so many partitions."""
-        name = f"sink-{len(self.processes)}"
-        self.spawn(name, [self.binary, "sink", "--partitions", str(partitions)])
-        self.wait_for("address", lambda: "\n" in self.text(name))
-        self.bootstrap = self.text(name).split()[-1]
-
-
 class Kafka(System):
-    def __init__(self, directory, jars, brokers, variant, synod):
+    def __init__(self, directory, jars, brokers, variant):
         super().__init__(f"kafka-{brokers}-{variant}".rstrip("-"), directory)
         self.brokers = brokers
         self.jars = jars
@@ -201,16 +147,6 @@ offsets.topic.replication.factor={factor}
 transaction.state.log.replication.factor={factor}
 transaction.state.log.min.isr={least}
 """
-            if variant == "tls":
-                properties += f"""\
-listener.security.protocol.map=CLIENTS:SSL,CONTROLLER:PLAINTEXT
-ssl.keystore.type=PEM
-ssl.keystore.location={self.certify(synod)}
-ssl.truststore.type=PEM
-ssl.truststore.location={self.directory}/tls/ca.pem
-"""
-            if variant == "rules":
-                properties += "".join(f"{setting}\n" for setting in AUTHORIZER)
             if variant == "synced":
                 properties += "log.flush.interval.messages=1\n"
             path = self.directory / f"server-{n + 1}.properties"
@@ -228,27 +164,3 @@ ssl.truststore.location={self.directory}/tls/ca.pem
         # Errors alone go to standard error; the line that says it has started comes from KafkaServer.
         logging = f"-Dlog4j2.configurationFile=file:{HERE}/log4j2.properties"
         return ["java", *options, logging, "-cp", f"{self.jars}/*"]
-
-
-class Nats(System):
-    def __init__(self, directory, binary, brokers):
-        super().__init__(f"nats-{brokers}", directory)
-        self.brokers = brokers
-        ports = free_ports(2 * brokers)
-        client, route = ports[:brokers], ports[brokers:]
-        routes = ", ".join(f"nats://127.0.0.1:{port}" for port in route)
-        for n in range(brokers):
-            config = f"""\
-server_name: n{n + 1}
-listen: "127.0.0.1:{client[n]}"
-jetstream {{ store_dir: "{self.directory}/data-{n + 1}", max_file_store: 20GB }}
-"""
-            if brokers > 1:
-                config += f'cluster {{ name: c, listen: "127.0.0.1:{route[n]}", routes: [{routes}] }}\n'
-            path = self.directory / f"server-{n + 1}.conf"
-            path.write_text(config)
-            self.spawn(f"broker-{n + 1}", [binary, "-c", path])
-        for n in range(brokers):
-            name = f"broker-{n + 1}"
-            self.wait_for("start", lambda: "Server is ready" in self.text(name))
-        self.addresses = {f"n{n + 1}": f"127.0.0.1:{port}" for n, port in enumerate(client)}

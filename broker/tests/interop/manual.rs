@@ -106,7 +106,7 @@ fn a_stale_command_fails_its_dry_run() {
         ("cargo build --profile stale", "has no [profile.stale]"),
         ("cargo run -- serve --stale", "unexpected argument '--stale'"),
         ("target/dist/synod bench produce --stale", "unexpected argument '--stale'"),
-        ("benches/compare/compare --only stale", "unknown: stale"),
+        ("benches/compare/java_client.py stale", "unknown case stale"),
         (".ci/fuzz log/fuzz 1 stale", "fuzz/stale: No such file"),
         ("cargo test --test tidy | grep STALE", "page.md:2: the block failed"),
         ("SYNOD_STALE=1 cargo test --test tidy", "page.md:2: nothing reads SYNOD_STALE"),
