@@ -88,6 +88,8 @@ pub struct JournalStore {
     sequence: u64,
     /// File length at which a rewrite that found the disk full is tried again.
     rewrite_again_at: u64,
+    /// The format that `state` needs. The file has an older one only while the disk is full.
+    needed_format: u32,
     failed: Option<JournalError>,
     sizes: Sizes,
 }
@@ -183,6 +185,7 @@ impl JournalStore {
             previous: recovered.previous,
             sequence: recovered.sequence,
             rewrite_again_at: 0,
+            needed_format: recovered.header.format,
             failed: None,
             sizes,
         };
@@ -260,13 +263,26 @@ impl JournalStore {
         if size > MAX_PAYLOAD_SIZE {
             return Err(JournalError::TooLarge { size, limit: MAX_PAYLOAD_SIZE });
         }
-        let format = records.iter().map(JournalRecord::format).max();
-        if let Some(format) = format.filter(|format| *format > self.header.format) {
-            // An older release would take the unknown records for corruption.
-            self.refuse_if_failed()?;
-            self.rewrite(format)?;
-        }
+        let formats = records.iter().map(JournalRecord::format);
+        self.needed_format = formats.fold(self.needed_format, u32::max);
+        self.upgrade_format()?;
         self.reserve(2 * (FRAME_PREFIX_SIZE + size) as u64 + FRAME_PREFIX_SIZE as u64)
+    }
+
+    /// Rewrites the file in the format that its records need, since an older release would take
+    /// unknown records for corruption.
+    ///
+    /// On a full disk the new records stay in memory until a rewrite succeeds. Nothing waits for
+    /// them, whereas elections wait for the promises that they would hold up.
+    fn upgrade_format(&mut self) -> Result<(), JournalError> {
+        self.refuse_if_failed()?;
+        if self.needed_format == self.header.format {
+            return Ok(());
+        }
+        match self.rewrite() {
+            Err(JournalError::DiskFull) => Ok(()),
+            result => result,
+        }
     }
 
     /// Validates records and applies them to the in-memory state. They must be written next.
@@ -285,12 +301,17 @@ impl JournalStore {
     /// `Failed`.
     fn write_admitted(&mut self, records: &[JournalRecord]) -> Result<(), JournalError> {
         self.refuse_if_failed()?;
+        let is_writable = |record: &&JournalRecord| record.format() <= self.header.format;
+        let records: Vec<JournalRecord> = records.iter().filter(is_writable).cloned().collect();
+        if records.is_empty() {
+            return Ok(());
+        }
         let link = Link {
             generation: self.header.generation,
             previous: self.previous,
             sequence: self.sequence,
         };
-        let (frame, crc) = encode_frame(link, records);
+        let (frame, crc) = encode_frame(link, &records);
         let end = self.position + 2 * frame.len() as u64;
         assert!(end + FRAME_PREFIX_SIZE as u64 <= self.file.size(), "space was reserved before");
         let both = [IoSlice::new(&frame), IoSlice::new(&frame)];
@@ -308,6 +329,7 @@ impl JournalStore {
     /// # Errors
     /// `Failed`.
     pub fn maintain(&mut self) -> Result<(), JournalError> {
+        self.upgrade_format()?;
         self.rewrite_if_outdated()?;
         match self.reserve(self.sizes.reserve_step / 2) {
             Err(JournalError::DiskFull) => Ok(()),
@@ -334,7 +356,7 @@ impl JournalStore {
         if !self.wants_rewrite() {
             return Ok(());
         }
-        match self.rewrite(self.header.format) {
+        match self.rewrite() {
             Err(JournalError::DiskFull) => {
                 self.rewrite_again_at = self.position + self.sizes.rewrite_min_size;
                 tracing::warn!(
@@ -353,7 +375,8 @@ impl JournalStore {
             && self.position > REWRITE_FACTOR * rewritten
     }
 
-    fn rewrite(&mut self, format: u32) -> Result<(), JournalError> {
+    fn rewrite(&mut self) -> Result<(), JournalError> {
+        let format = self.needed_format;
         let header = Header { format, generation: self.header.generation + 1, ..self.header };
         match write_fresh(&*self.storage, &self.path, header, &self.state, self.sizes) {
             Ok(fresh) => {

@@ -333,6 +333,24 @@ fn full_disk_rejects_only_writes_beyond_the_preallocated_space() {
 }
 
 #[test]
+fn first_decided_end_on_a_full_disk_holds_up_no_promise_and_is_written_later() {
+    let disk = disk(3);
+    let (mut store, _) = open(&disk).expect("healthy");
+    let stored = || JournalStore::read(&disk, path()).expect("readable")[&key(0)];
+    disk.set_capacity(Some(disk.content(path()).expect("exists").len() as u64));
+
+    let decided = JournalRecord::Decided { key: key(0), end: 5 };
+    store.write(&[promise(0, 1, 1), mark(0, 5), decided]).expect("the space is prepared");
+    store.write(&[promise(0, 2, 1)]).expect("the space is prepared");
+    assert_eq!(stored().promise.map(|promise| promise.promised.round), Some(2));
+    assert_eq!(stored().decided_end, 0);
+
+    disk.set_capacity(None);
+    store.maintain().expect("healthy");
+    assert_eq!(stored().decided_end, 5);
+}
+
+#[test]
 fn maintenance_bounds_the_journal_size() {
     let disk = disk(3);
     let (mut store, _) = open(&disk).expect("healthy");
