@@ -2,7 +2,6 @@
 
 use synod_cluster::config::StoreAccess;
 use synod_cluster::controller::archive::ArchiveRequest;
-use synod_cluster::metadata::CLAIMS_LEVEL;
 use synod_cluster::metadata::archive::{Backup, Task};
 use synod_wire::backup::BackupInfo;
 
@@ -80,8 +79,7 @@ impl Archive {
 
     /// Records the state of one of this cluster's backups. Corruption begins the repairs.
     pub(crate) async fn record_verified(&self, info: &BackupInfo, is_intact: bool) -> Result {
-        let image = self.image();
-        if !image.has_level(CLAIMS_LEVEL) || !self.is_in_catalog(info) || self.is_unfinished(info) {
+        if !self.is_in_catalog(info) || self.is_unfinished(info) {
             return Ok(());
         }
         // In a directory that is not mounted, all objects seem to be missing.

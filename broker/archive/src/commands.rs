@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 use synod_cluster::config::StoreAccess;
 use synod_cluster::controller::archive::ArchiveRequest;
+use synod_cluster::metadata::TopicId;
 use synod_cluster::metadata::archive::Task;
-use synod_cluster::metadata::{CLAIMS_LEVEL, TopicId};
 use synod_cluster::text::shown;
 use synod_wire::backup::{BackupCommand, CleanupReport};
 
@@ -58,7 +58,6 @@ pub(crate) async fn serve(archive: &Archive, command: BackupCommand) -> Result<V
         BackupCommand::AdoptCluster(id) => adopt(archive, id).await?.into(),
         BackupCommand::TakeOverObjectStore => take_over(archive).await?.into(),
         BackupCommand::CleanObjectStore(request) => {
-            cleanup::check_version(archive)?;
             let controller = archive.image().controller_id();
             let controller = controller.ok_or_else(|| unavailable("there is no controller"))?;
             json!(
@@ -107,9 +106,7 @@ async fn adopt(archive: &Archive, id: String) -> Result {
             _ => ArchiveRequest::AdoptClaims(id.clone(), number),
         })
         .await?;
-    if archive.image().has_level(CLAIMS_LEVEL) {
-        archive.publish_claims().await?;
-    }
+    archive.publish_claims().await?;
     archive.expect(|| archive.image().catalog().state.adopted.contains(&id)).await
 }
 

@@ -1,7 +1,6 @@
 //! Checks in the background that this cluster's backups still exist, and reads the scheduled ones.
 //! Backups share their objects, so without this one lost object could spoil them all unnoticed.
 
-use synod_cluster::metadata::CLAIMS_LEVEL;
 use synod_cluster::metadata::archive::{Backup, Catalog};
 use synod_wire::backup::BackupInfo;
 
@@ -15,8 +14,7 @@ const DAY_MS: u128 = 86_400_000;
 const RETRY_PERIODS: u64 = 60;
 
 pub(crate) async fn run(archive: &Archive) {
-    let is_active =
-        || archive.controller_round().is_some() && archive.image().has_level(CLAIMS_LEVEL);
+    let is_active = || archive.controller_round().is_some();
     loop {
         archive.sleep(archive.limits.period_ms).await;
         if is_active() {

@@ -8,7 +8,7 @@
 //! | `l`, id (8) | [`Lease`] |
 //! | `q`, prefix | [`Number`]: its quota in bytes |
 //! | `c` | [`Number`]: the revision up to which history is compacted |
-//! | `r` | [`Restore`]; from cluster version 6 on |
+//! | `r` | [`Restore`] |
 
 use std::sync::Arc;
 

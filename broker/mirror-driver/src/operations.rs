@@ -4,9 +4,9 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use synod_cluster::controller::mirrors::MirrorRequest;
-use synod_cluster::metadata::{AdminError, AdminErrorKind, JOB_LEVEL};
+use synod_cluster::metadata::{AdminError, AdminErrorKind};
 use synod_server::random_topic_id;
-use synod_wire::mirror::{MirrorOperation, MirrorSettings, split_patterns};
+use synod_wire::mirror::{MirrorOperation, MirrorSettings};
 
 use super::host::Host;
 use super::link::Link;
@@ -33,10 +33,6 @@ pub(super) async fn operate(
         }
         MirrorOperation::Create(settings) | MirrorOperation::Alter(settings) => {
             validate(settings).map_err(invalid)?;
-            let mut patterns = settings.topics.iter().flat_map(|it| split_patterns(it));
-            if patterns.any(|it| it.starts_with('!')) && !host.image().has_level(JOB_LEVEL) {
-                return Err(invalid(format!("excluding topics needs cluster version {JOB_LEVEL}")));
-            }
             let id = source_cluster_id(host, &name, settings).await.map_err(invalid)?;
             if matches!(operation, MirrorOperation::Create(_)) {
                 let link = Link::new(host, settings.clone(), None);

@@ -33,7 +33,7 @@ const READ_SIZE: usize = 1 << 20;
 /// Requests that may wait. Each broker has one in flight, but repeats it after a timeout.
 const MAX_WAITING: usize = 64;
 
-/// An uncompressed batch. Brokers serve it from cluster version 8, and it can be repeated.
+/// An uncompressed batch. The call can be repeated.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AppendOnce(pub Bytes);
 

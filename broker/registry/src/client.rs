@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_channel::oneshot;
 use synod_cluster::controller;
-use synod_cluster::metadata::{AdminErrorKind, SCHEMA_LEVEL, SCHEMAS_TOPIC};
+use synod_cluster::metadata::{AdminErrorKind, SCHEMAS_TOPIC};
 use synod_cluster::reply::Reply;
 use synod_cluster::state_log::NotDone;
 use synod_log::key::PartitionKey;
@@ -14,7 +14,7 @@ use synod_schemas::{Guid, Schema, SchemaKey};
 
 use crate::content::{Content, Entry};
 use crate::edit::{Circumstances, Edit, Outcome};
-use crate::errors::{NO_LEADER, NOT_PERMITTED, Result, STORE_FAILED, TIMED_OUT, error};
+use crate::errors::{NO_LEADER, Result, STORE_FAILED, TIMED_OUT, error};
 use crate::query::{Answer, PAGE_LENGTH, Query, Scope};
 use crate::record::Settings;
 use crate::service::{Hub, REPLICA_CALL, Read, Served, Write};
@@ -191,7 +191,6 @@ impl Client {
         let image = self.calls.image();
         match image.topic_id(SCHEMAS_TOPIC) {
             Some(topic) => Ok(Some(topic.partition(0))),
-            None if !image.has_level(SCHEMA_LEVEL) => Ok(None),
             None => match self.ask_to_create(true).await? {
                 Some(AdminErrorKind::TopicExists) => {
                     Err(Failure::NotDone("this broker is catching up".into()))
@@ -202,12 +201,6 @@ impl Client {
     }
 
     async fn create_topic(&self) -> Failure {
-        if !self.calls.image().has_level(SCHEMA_LEVEL) {
-            let message = format!(
-                "The schema registry needs cluster version {SCHEMA_LEVEL}. Run `synod cluster upgrade`."
-            );
-            return Failure::Final(error(NOT_PERMITTED, message));
-        }
         match self.ask_to_create(false).await {
             Ok(None | Some(AdminErrorKind::TopicExists)) => {
                 Failure::NotDone("its topic is being created".into())

@@ -55,7 +55,7 @@ use synod_cluster::controller::ControllerContext;
 use synod_cluster::controller::request::RegisterBroker;
 use synod_cluster::kafka_config::StaticConfigs;
 use synod_cluster::metadata::record::Endpoint;
-use synod_cluster::metadata::{IncarnationId, LEVEL, MetadataImage, TopicImage};
+use synod_cluster::metadata::{BASE_LEVEL, IncarnationId, LEVEL, MetadataImage, TopicImage};
 use synod_log::data_dir::DataDirError;
 use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
@@ -367,7 +367,10 @@ impl Server {
         let broker = &self.broker;
         let mut image = broker.image_reader().clone();
         let registered = async {
-            while !broker.is_registered(&image.image()) {
+            // A new broker registers before it learns the cluster version.
+            let may_serve =
+                |image: &MetadataImage| broker.is_registered(image) && image.has_level(BASE_LEVEL);
+            while !may_serve(&image.image()) {
                 image.changed().await?;
             }
             Some(image.image().end())

@@ -412,7 +412,6 @@ impl World {
                         &Message::Prepare(prepare.clone()),
                     )?;
                 }
-                self.invariants.state.check_version(message.is_of_growth(), message)?;
             }
             self.post(broker, to, Packet::Control(messages));
         }
@@ -448,7 +447,7 @@ impl World {
         let is_copy = self.machines[broker].put_aside.is_some() && self.are_acquainted(broker, to);
         let Some(process) = &self.machines[broker].process else { return Ok(()) };
         let journaled = process.journal.partition(key);
-        self.invariants.state.check_version(matches!(message, Message::Learn(_)), message)?;
+        self.invariants.state.check_version(journaled.decided_end > 0, &journaled)?;
         let (from, to) = (broker + 1, to + 1);
         self.trace.say(self.now, format_args!("n{from}>n{to} {} {message:?}", named(key)));
         self.trace.note(u64::from(message.ballot().round) << 8 | broker as u64);

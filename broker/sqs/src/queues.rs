@@ -60,7 +60,7 @@ pub(crate) async fn create(call: &Call, input: Input) -> Result<Value> {
     request.creation = Some(Creation {
         topics: [name.into()].into(),
         partitions: Some(1),
-        topic_configs: topic_configs(call, name, request.retention_ms.take()),
+        topic_configs: topic_configs(name, request.retention_ms.take()),
         with_delays: false,
         is_exclusive: true,
     });
@@ -75,7 +75,7 @@ pub(crate) async fn create(call: &Call, input: Input) -> Result<Value> {
     Ok(output)
 }
 
-fn topic_configs(call: &Call, queue: &str, retention_ms: Option<u64>) -> Texts {
+fn topic_configs(queue: &str, retention_ms: Option<u64>) -> Texts {
     let mut configs = vec![
         ("max.message.bytes", (MAX_MESSAGE_SIZE + OVERHEAD).to_string()),
         ("cleanup.policy", "delete".into()),
@@ -83,13 +83,11 @@ fn topic_configs(call: &Call, queue: &str, retention_ms: Option<u64>) -> Texts {
         ("message.timestamp.type", "LogAppendTime".into()),
     ];
     configs.extend(retention_ms.map(|ms| ("retention.ms", ms.to_string())));
-    if call.session.has_current_version() {
-        let ms = if is_fifo(queue) { FIFO_FINISHED_RETENTION_MS } else { FINISHED_RETENTION_MS };
-        configs.extend([
-            (FINISHED_RETENTION, ms.to_string()),
-            ("segment.bytes", SEGMENT_SIZE.to_string()),
-        ]);
-    }
+    let ms = if is_fifo(queue) { FIFO_FINISHED_RETENTION_MS } else { FINISHED_RETENTION_MS };
+    configs.extend([
+        (FINISHED_RETENTION, ms.to_string()),
+        ("segment.bytes", SEGMENT_SIZE.to_string()),
+    ]);
     configs.into_iter().map(|(name, value)| (name.into(), value)).collect()
 }
 
@@ -144,10 +142,7 @@ async fn prepare(call: &Call, queue: &str, mut changes: Changes) -> Result<Queue
         }
     }
     // In a topic of their own, delayed messages would lose their order and their deduplication.
-    if is_fifo(queue)
-        && changes.stored.contains_key("DelaySeconds")
-        && call.session.has_current_version()
-    {
+    if is_fifo(queue) && changes.stored.contains_key("DelaySeconds") {
         let delay = Defaults::new(true, &changes.stored).delay;
         let min_age = if delay > 0 { (1000 * delay).to_string() } else { String::new() };
         changes.group.push((MIN_AGE, min_age));

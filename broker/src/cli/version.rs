@@ -12,7 +12,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 const COMMIT: &str = env!("BUILD_COMMIT");
 const TARGET: &str = env!("BUILD_TARGET");
 
-/// The version of a cluster that the first release created. Brokers still run such a cluster.
+/// The version of a cluster that the first release created. Brokers still open it, and raise it.
 const OLDEST_CLUSTER_VERSION: u16 = 0;
 
 #[derive(Debug, Args)]

@@ -10,6 +10,7 @@ use std::process::Command;
 use serde_json::json;
 
 use super::cluster::{TestCluster, WAIT_TIMEOUT};
+use crate::interop::life::build_previous;
 use crate::support::broker::Broker;
 use crate::support::cli::feed;
 
@@ -17,12 +18,17 @@ use crate::support::cli::feed;
 const KEEP_OLD_DATA: [&str; 2] =
     ["--set=topic_defaults.retention.ms=-1", "--set=groups.offsets_retention=3650d"];
 
-async fn start_on_fixture(directory: &Path, name: &str, args: &[&str]) -> TestCluster {
-    let mut cluster = TestCluster::prepare(directory, 3, &[&KEEP_OLD_DATA, args].concat()).await;
+async fn unpack_fixture(directory: &Path, name: &str, args: &[&str]) -> TestCluster {
+    let cluster = TestCluster::prepare(directory, 3, &[&KEEP_OLD_DATA, args].concat()).await;
     let fixture = format!("{}/tests/fixtures/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));
     let tar =
         Command::new("tar").args(["xzf", &fixture]).current_dir(directory.join("brokers")).status();
     assert!(tar.expect("tar runs").success());
+    cluster
+}
+
+async fn start_on_fixture(directory: &Path, name: &str, args: &[&str]) -> TestCluster {
+    let mut cluster = unpack_fixture(directory, name, args).await;
     cluster.start_all(WAIT_TIMEOUT).expect("they start");
     cluster
 }
@@ -47,22 +53,36 @@ async fn the_first_releases_killed_cluster_has_every_record_offset_and_topic() {
 /// Three directories that the first release wrote: the first stopped in order, the others were
 /// killed. Its group had read 300 of 1,000 numbers.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_first_releases_cluster_starts_and_grows_once_its_version_is_raised() {
+async fn the_first_releases_cluster_starts_and_grows() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let mut cluster = start_on_fixture(directory.path(), "0cb0778", &[]).await;
     let numbers = |from| (from..1_000).map(|it| format!("{it}\n")).collect::<String>();
     assert_eq!(cluster.read("numbers"), numbers(0));
-    let node = cluster.add().expect("free ports");
-    cluster.start(node).expect("it starts");
-    cluster.until("it is told why not", |it| it.log_tail(node).contains("synod cluster upgrade"));
     let node_identity = cluster.data_dir(1).join("enrolment");
     let has_format = |format| fs::read_to_string(&node_identity).expect("text").contains(format);
     assert!(has_format("format 1"));
-    cluster.run("cluster upgrade");
-    cluster.wait_ready(node, WAIT_TIMEOUT).expect("it joins");
+    cluster.join();
     cluster.run("cluster drain 1 --wait=60");
     assert!(has_format("format 4"));
     assert_eq!(cluster.attempt("consume numbers -g readers -c 700").1, numbers(300));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn older_clusters_serve_although_a_registered_broker_never_returns() {
+    for name in ["0cb0778-killed", "244b34a-killed", "fb3dffb", "5e79b63-killed"] {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let mut cluster = unpack_fixture(directory.path(), name, &[]).await;
+        for node in [1, 2] {
+            cluster.start(node).expect("it starts");
+        }
+        for node in [1, 2] {
+            cluster.wait_ready(node, WAIT_TIMEOUT).expect("it serves");
+        }
+        let numbers = cluster.read("numbers");
+        assert!(numbers.lines().eq((0..1_000).map(|it| it.to_string())), "{name}: {numbers}");
+        assert!(cluster.write("numbers", "1000"), "{name}");
+        cluster.refused("cluster upgrade", "Broker 3 supports only cluster version 9");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -105,6 +125,35 @@ async fn the_fifth_releases_data_is_complete_after_a_kill() {
     check_fifth_release("a290637d-killed").await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "manual: builds the previous version, which takes minutes"]
+async fn previous_release_at_version_8_is_upgraded_and_rolled_back_under_load() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let store = store_setting(directory.path());
+    let mut cluster = unpack_fixture(directory.path(), "5e79b63", &[&store]).await;
+    let previous = build_previous();
+    cluster.set_binary(&previous);
+    cluster.start_all(WAIT_TIMEOUT).expect("they start");
+    let protect = "topic alter numbers --set record.protection=true";
+    cluster.refused(protect, "needs cluster version 9");
+    let workload = cluster.load(&cluster.create(&[("orders", 3)], 3).await).await;
+
+    let newer = Path::new(env!("CARGO_BIN_EXE_synod"));
+    for binary in [newer, &previous, newer] {
+        cluster.set_binary(binary);
+        cluster.roll();
+        cluster.goes_on(&workload);
+    }
+    cluster.run(protect);
+    check_records(&mut cluster);
+    check_queue(&cluster);
+    cluster.judge(workload).await;
+}
+
+fn store_setting(directory: &Path) -> String {
+    format!("--set=object_store.url=file://{}", directory.join("brokers/store").display())
+}
+
 async fn check_second_release(name: &str) {
     let directory = tempfile::tempdir().expect("a temporary directory");
     check_kv_store(&start_and_check(directory.path(), name, &[]).await, 2);
@@ -115,10 +164,8 @@ async fn check_third_release(name: &str) {
     let mut cluster = start_and_check(directory.path(), name, &[]).await;
     check_versions_6_and_7(&mut cluster, directory.path());
 
-    let protect = "topic alter numbers --set deletion.protection=true";
-    cluster.refused(protect, "synod cluster upgrade");
-    cluster.run("cluster upgrade");
-    cluster.run(protect);
+    // The startup has raised the cluster version to one that has this setting.
+    cluster.run("topic alter numbers --set record.protection=true");
 }
 
 async fn check_fourth_release(name: &str) {
@@ -140,8 +187,7 @@ async fn check_fifth_release(name: &str) {
 
 /// Also raises the cluster version.
 async fn check_up_to_version_8(directory: &Path, name: &str) -> TestCluster {
-    let store = directory.join("brokers/store");
-    let store = format!("--set=object_store.url=file://{}", store.display());
+    let store = store_setting(directory);
     let args = [&store, "--registry-listen=127.0.0.1:0"];
     let mut cluster = start_and_check(directory, name, &args).await;
     check_versions_6_and_7(&mut cluster, directory);

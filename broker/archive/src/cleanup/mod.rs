@@ -13,7 +13,6 @@ mod uploads;
 
 use pass::Cleaner;
 use synod_cluster::config::StoreAccess;
-use synod_cluster::metadata::CLAIMS_LEVEL;
 use synod_wire::backup::{CleanupReport, CleanupRequest};
 
 use crate::context::{Archive, RequestedCleanup, millis, unless};
@@ -83,7 +82,7 @@ fn is_enabled(archive: &Archive) -> bool {
     let state = &image.catalog().state;
     let uses_store = state.marker.is_some() || state.claims_number > 0 || !state.adopted.is_empty();
     let may_write = archive.access != StoreAccess::ReadOnly && archive.require_unfenced().is_ok();
-    uses_store && image.has_level(CLAIMS_LEVEL) && may_write
+    uses_store && may_write
 }
 
 fn problem(result: &Result<CleanupReport>) -> Option<String> {
@@ -130,16 +129,6 @@ pub(crate) async fn request(
     };
     unless(archive.sleep(archive.limits.period_ms), archive.until(|| result().is_some())).await;
     result().transpose()
-}
-
-pub(crate) fn check_version(archive: &Archive) -> Result {
-    if archive.image().has_level(CLAIMS_LEVEL) {
-        Ok(())
-    } else {
-        Err(Fault::Rejected(format!(
-            "the cleanup needs cluster version {CLAIMS_LEVEL}; run `synod cluster upgrade`"
-        )))
-    }
 }
 
 /// The clusters and backups that earlier passes have found.

@@ -7,7 +7,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use synod_cluster::controller::archive::JobStep;
 use synod_cluster::kafka_config::TopicConfig;
 use synod_cluster::metadata::archive::Backup;
-use synod_cluster::metadata::{CLAIMS_LEVEL, TopicId, is_internal};
+use synod_cluster::metadata::{TopicId, is_internal};
 use synod_log::PartitionKey;
 use synod_replica::partition::Position;
 use synod_wire::backup::BackupInfo;
@@ -41,10 +41,8 @@ impl Run<'_> {
         }
         let backup = decided().ok_or_else(|| Fault::Rejected("it was deleted".into()))?;
         archive.put_as(names::entry(&backup.info), vec![format::encode(&backup)]).await?;
-        if archive.image().has_level(CLAIMS_LEVEL) {
-            // Other clusters then find the backup without a listing. The next cleanup retries.
-            drop(archive.publish_claims().await);
-        }
+        // Other clusters then find the backup without a listing. The next cleanup retries.
+        drop(archive.publish_claims().await);
         let mut status = self.status.borrow_mut();
         status.done_bytes = backup.info.bytes;
         status.total_bytes = backup.info.bytes;
@@ -95,8 +93,7 @@ impl Run<'_> {
                     }
                     archive.sleep(periods * archive.limits.period_ms).await;
                 }
-                None if cut.image.has_level(CLAIMS_LEVEL) => return Ok((cut.time_ms, contents)),
-                None => return Err(Fault::Outdated(format!("it would lack records of {lack}"))),
+                None => return Ok((cut.time_ms, contents)),
             }
         }
     }
@@ -143,9 +140,6 @@ impl Run<'_> {
             Err(Fault::Outdated(reason) | Fault::Corrupt(reason)) => reason,
             result => return Ok(self.with_known_corruption(key, result?)),
         };
-        if !self.archive.image().has_level(CLAIMS_LEVEL) {
-            return Ok(Outcome::Failed(reason));
-        }
         let request = Request::SaveRemaining(topic, key.partition, cut.clone());
         Ok(match self.transfer(&Transfer { request, size: 0, ..whole }).await {
             Ok(saved) if saved.position.start > cut.start => {

@@ -6,9 +6,7 @@ use synod_cluster::controller::archive::{JobStep, RestoredTopic};
 use synod_cluster::metadata::archive::Backup;
 use synod_cluster::metadata::image::ConfigMap;
 use synod_cluster::metadata::mirror::MirrorChange;
-use synod_cluster::metadata::{
-    CLAIMS_LEVEL, InternalTopic, MetadataRecord, TopicId, is_internal, policy,
-};
+use synod_cluster::metadata::{InternalTopic, TopicId, is_internal, policy};
 use synod_cluster::security::Change;
 use synod_groups::transactions::TRANSACTIONS_TOPIC;
 use synod_wire::backup::BackupInfo;
@@ -32,8 +30,7 @@ impl Run<'_> {
     pub(super) async fn restore_cluster(&self, backup: &Backup) -> Result {
         let archive = self.archive;
         let contents = archive.contents(backup).await?;
-        let is_current = archive.image().has_level(CLAIMS_LEVEL);
-        let skips_corrupt = archive.config.backup.restore_skip_corrupt && is_current;
+        let skips_corrupt = archive.config.backup.restore_skip_corrupt;
         let losses = self.assess(&contents, |_| true, skips_corrupt).await?;
         // A coordinator that lacks records would leave some transactions open for good.
         let committed = if losses.affects(TRANSACTIONS_TOPIC) {
@@ -49,21 +46,12 @@ impl Run<'_> {
 
         let (mut records, is_enforced) = policy::with_enforcement(contents.records);
         records.extend(self.access_keys(&contents.access_keys)?.into_iter().map(Into::into));
-        // Their groups' configs are restored in any case, and stand for them until the upgrade.
-        records
-            .retain(|record| is_current || !matches!(record, MetadataRecord::QueueChanged { .. }));
         let producer_id_end = contents.producer_id_end.saturating_add(SKIPPED_PRODUCER_IDS);
         records.push(MirrorChange::ProducerIdsSkipped(producer_id_end).into());
         for records in records.chunks(RECORD_COUNT) {
             self.step(JobStep::Apply(records.to_vec())).await?;
         }
-        if is_current {
-            self.pause_retention(contents.topic_defaults).await?;
-        } else {
-            self.note(
-                "retention now deletes the records that have expired since the backup".into(),
-            );
-        }
+        self.pause_retention(contents.topic_defaults).await?;
         if is_enforced {
             self.note_enforcement();
         }
@@ -217,9 +205,7 @@ impl Run<'_> {
                 ))
             })?;
         }
-        if archive.image().has_level(CLAIMS_LEVEL) {
-            archive.publish_claims().await?;
-        }
+        archive.publish_claims().await?;
         // If the entry still exists, a cleanup sees the claims before any grace period ends.
         if backup.cluster_id != own && archive.read_entry(backup.clone()).await?.is_none() {
             return Err(Fault::Rejected(format!("backup {} has been deleted", backup.name)));

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use synod_cluster::metadata::archive::{Archived, Extent};
-use synod_cluster::metadata::{CLAIMS_LEVEL, DEFAULTS_LEVEL, named};
+use synod_cluster::metadata::{DEFAULTS_LEVEL, named};
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_log::{Batch, LogView};
 
@@ -83,7 +83,7 @@ impl Leader {
                     );
                     next.root = None;
                 }
-                Err(Fault::Corrupt(_)) if self.archive.image().has_level(CLAIMS_LEVEL) => {
+                Err(Fault::Corrupt(_)) => {
                     return Box::pin(self.repair_manifests(self.reconciled(&known))).await;
                 }
                 result => uploaded = result?,

@@ -1,7 +1,7 @@
 //! Admits a broker with an empty data directory to the cluster, under an id never used before.
 
 use super::ControllerContext;
-use super::operations::{check_level, refused};
+use super::operations::refused;
 use crate::config::HostPort;
 use crate::controller::request::Admit;
 use crate::metadata::cordon::{REBALANCING, flag};
@@ -19,7 +19,7 @@ pub fn admit(
     context: &ControllerContext,
 ) -> (Vec<MetadataRecord>, Result<Membership, AdminError>) {
     let known = context.membership(image);
-    let id = match check_level(image).and_then(|()| place(image, known, request)) {
+    let id = match place(image, known, request) {
         Ok(id) => id,
         Err(error) => return (Vec::new(), Err(error)),
     };

@@ -4,7 +4,6 @@ use super::ControllerContext;
 use crate::controller::request::{CompactionReport, DueCompaction, LedPartition};
 use crate::kafka_config::topic_config_table::topic_key;
 use crate::metadata::error::AdminError;
-use crate::metadata::record::COMPACTION_LEVEL;
 use crate::metadata::{CompactionImage, MetadataImage, MetadataRecord, TopicId, is_internal};
 use crate::planted::{PlantedBug, is_planted};
 
@@ -17,9 +16,6 @@ pub fn compact(
 ) -> (Vec<MetadataRecord>, Result<(), AdminError>) {
     let (broker, time_ms) = (report.broker, report.time_ms);
     let mut records = Vec::new();
-    if !image.has_level(COMPACTION_LEVEL) {
-        return (records, Ok(()));
-    }
     for (topic, partition, end) in &report.done {
         let (topic, partition) = (*topic, *partition);
         let Some(known) = image.partition(topic, partition) else { continue };

@@ -58,7 +58,8 @@ pub(super) fn add_partitions(
                 }
             };
             check_partition_limits(draft.image(), context, added, remaining)?;
-            let pins = more.assignments.as_ref().and(image.pinning(topic_id, first, added));
+            let pins =
+                more.assignments.as_ref().and(MetadataImage::pinning(topic_id, first, added));
             let round = image.first_round(&more.name);
             let created = partition_records(image, &placement, topic_id, first, round, sets);
             draft.add(created.chain(pins).collect())?;

@@ -96,7 +96,7 @@ fn topic_records(
     let partition_count = replica_sets.len();
     let round = image.first_round(&topic.name);
     records.extend(partition_records(image, placement, topic.id, 0, round, replica_sets));
-    records.extend(image.pinning(topic.id, 0, topic.assignments.len()));
+    records.extend(MetadataImage::pinning(topic.id, 0, topic.assignments.len()));
     Ok((records, partition_count))
 }
 

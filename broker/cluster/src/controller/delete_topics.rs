@@ -31,7 +31,7 @@ pub fn delete_topics(
                 let known = image.topic_by_id(found.id);
                 let mut records =
                     Vec::from_iter(known.and_then(|it| exclusions(draft.image(), it)));
-                records.extend(known.and_then(|topic| image.retirement(topic)));
+                records.extend(known.and_then(|topic| MetadataImage::retirement(topic)));
                 records.extend(known.map(|it| deletion(image, it, context)));
                 draft.add(records)?;
             }

@@ -1,16 +1,13 @@
 //! The topic settings `deletion.protection` and `record.protection`.
 
 use synod_wire::protection::{
-    COMPACTION_SETTINGS, DELETION_PROTECTION, RECORD_PROTECTION, RETENTION_SETTINGS,
-    can_lose_records, guarded_settings, is_protection,
+    COMPACTION_SETTINGS, RECORD_PROTECTION, RETENTION_SETTINGS, can_lose_records, guarded_settings,
+    is_protection,
 };
 
-use crate::kafka_config::topic_config_table::{FINISHED_RETENTION, topic_key};
-use crate::kafka_config::{ConfigView, schema_validation};
+use crate::kafka_config::ConfigView;
+use crate::kafka_config::topic_config_table::topic_key;
 use crate::metadata::image::ConfigMap;
-use crate::metadata::record::{
-    DEFINITION_LEVEL, RECORD_PROTECTION_LEVEL, SCHEMA_LEVEL, UNDELETE_LEVEL,
-};
 use crate::metadata::{AdminError, AdminErrorKind, TopicImage};
 
 /// Checks the settings that a topic is about to have, and adds those that its protection needs.
@@ -19,20 +16,6 @@ pub(super) fn enforce_protection(
     topic: &str,
     configs: &mut ConfigMap,
 ) -> Result<(), AdminError> {
-    // An older broker would ignore these settings.
-    let levels = [
-        (DELETION_PROTECTION, UNDELETE_LEVEL),
-        (RECORD_PROTECTION, RECORD_PROTECTION_LEVEL),
-        (FINISHED_RETENTION.name, DEFINITION_LEVEL),
-    ];
-    let of_schemas = schema_validation::SETTINGS.map(|key| (key, SCHEMA_LEVEL));
-    for (key, level) in levels.into_iter().chain(of_schemas) {
-        if configs.contains_key(key) && !view.image.has_level(level) {
-            return Err(invalid(format!(
-                "{key} needs cluster version {level}; run `synod cluster upgrade`."
-            )));
-        }
-    }
     if let Some(protected) = view.image.topic(topic).filter(|it| it.has_record_protection()) {
         check_keeps_records(view, protected, configs)?;
     }

@@ -156,7 +156,9 @@ impl Ask {
                 with(super::alter_security(image, it, context), Answer::Security)
             }
             Self::Admit(it) => with(super::admit(image, it, context), Answer::Admitted),
-            Self::Operate(it) => with(super::operate(image, it, context), Answer::Outlook),
+            Self::Operate(it) => {
+                with(super::operate(image, it, context, connectivity), Answer::Outlook)
+            }
             Self::Mirrors(it) => with(change_mirrors(image, it, context), Answer::Items),
             Self::Compact(it) => with(super::compact(image, it, context), Answer::Done),
             Self::ChangeReplicas(it) => {

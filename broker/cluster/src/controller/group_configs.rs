@@ -5,13 +5,13 @@ use super::queues;
 use crate::controller::request::{ConfigChange, ConfigOperation, ResourceChange};
 use crate::kafka_config::config_key::nearest;
 use crate::kafka_config::group_config_table::{
-    BOUNDED, DEAD_LETTER_PREFIX, DEAD_LETTER_TOPIC, MIN_AGE, group_key, group_keys,
+    BOUNDED, DEAD_LETTER_PREFIX, DEAD_LETTER_TOPIC, group_key, group_keys,
 };
 use crate::kafka_config::{ConfigView, GroupSettings};
+use crate::metadata::MetadataRecord;
 use crate::metadata::error::{AdminError, AdminErrorKind as Kind};
 use crate::metadata::image::ConfigMap;
 use crate::metadata::queue::{DeletedQueue, QueueImage};
-use crate::metadata::{MetadataRecord, QUEUE_LEVEL, SQS_LEVEL};
 
 /// Bytes of memory for the configs of all groups: enough for more than 50,000 groups.
 const TOTAL_SIZE: u64 = 64 << 20;
@@ -56,7 +56,7 @@ pub(super) fn changed_configs(
     changes: &[ConfigChange],
     view: &ConfigView<'_>,
 ) -> Result<ConfigMap, AdminError> {
-    check_group(group, view)?;
+    check_group(group)?;
     let before = view.image.group_configs(group);
     for change in changes {
         let name = change.name.as_str();
@@ -84,11 +84,9 @@ pub(super) fn changed_configs(
     Ok(configs)
 }
 
-fn check_group(group: &str, view: &ConfigView<'_>) -> Result<(), AdminError> {
-    let message = if !view.image.has_level(QUEUE_LEVEL) {
-        format!("Group configs need cluster version {QUEUE_LEVEL}; run `synod cluster upgrade`.")
-    } else if group.is_empty() {
-        "Default group resources are not allowed.".into()
+fn check_group(group: &str) -> Result<(), AdminError> {
+    let message = if group.is_empty() {
+        "Default group resources are not allowed.".to_owned()
     } else if group.len() > TEXT_SIZE {
         format!("The id of a group with configs can have at most {TEXT_SIZE} bytes.")
     } else {
@@ -100,12 +98,7 @@ fn check_group(group: &str, view: &ConfigView<'_>) -> Result<(), AdminError> {
 /// The value in its canonical form.
 fn checked(name: &str, value: &str, view: &ConfigView<'_>) -> Result<String, AdminError> {
     let key = group_key(name).ok_or_else(|| unknown(name))?;
-    let is_current = view.image.has_level(SQS_LEVEL);
-    if name == MIN_AGE && !is_current {
-        let remedy = "run `synod cluster upgrade`";
-        return Err(invalid(format!("{name} needs cluster version {SQS_LEVEL}; {remedy}.")));
-    }
-    let max_size = if name.starts_with("sqs.") && is_current { SQS_TEXT_SIZE } else { TEXT_SIZE };
+    let max_size = if name.starts_with("sqs.") { SQS_TEXT_SIZE } else { TEXT_SIZE };
     if value.len() > max_size {
         return Err(invalid(format!("The value of {name} is longer than {max_size} bytes")));
     }

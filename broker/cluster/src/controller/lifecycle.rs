@@ -9,7 +9,7 @@ use crate::metadata::{
     error::{AdminError, AdminErrorKind as Kind},
     image::BrokerImage,
 };
-use crate::metadata::{DEFAULTS_LEVEL, GROWTH_LEVEL, policy};
+use crate::metadata::{DEFAULTS_LEVEL, policy};
 use crate::planted::{PlantedBug, is_planted};
 
 /// Far more producer ids than the lost end of a metadata log has handed out.
@@ -29,10 +29,9 @@ pub fn begin_control(
     }
     let mut records = Vec::new();
     if image.cluster_id().is_none() {
-        let version = if context.level >= GROWTH_LEVEL { context.level } else { 0 };
         records.push(MetadataRecord::ClusterFormed {
             cluster_id: request.new_cluster_id.clone(),
-            version,
+            version: context.level,
         });
     }
     let (broker, round) = (request.broker, request.round);

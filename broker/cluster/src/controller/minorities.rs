@@ -16,7 +16,7 @@ use crate::controller::plan::Survey;
 use crate::failure_detection::connectivity::Connectivity;
 use crate::kafka_config::TopicConfig;
 use crate::metadata::{
-    BrokerId, GROWTH_LEVEL, MetadataImage, MetadataRecord, PartitionImage, ReplicaChange, TopicId,
+    BrokerId, MetadataImage, MetadataRecord, PartitionImage, ReplicaChange, TopicId,
 };
 use crate::planted::{PlantedBug, is_planted};
 
@@ -41,10 +41,7 @@ pub fn unblock(
             let is_stuck = !image.has_live_majority(&known.replicas);
             return is_stuck.then(|| aim(&leadership, key, known, known.target().to_vec()))?;
         }
-        match with_space
-            .or_else(|| survivor(image, known))
-            .filter(|_| image.has_level(GROWTH_LEVEL))
-        {
+        match with_space.or_else(|| survivor(image, known)) {
             Some((alone, absent)) => {
                 // Else it could never be replaced. Producers are refused as before.
                 let is_gone = image.is_released(absent) || survey.abandoned.contains(&absent);

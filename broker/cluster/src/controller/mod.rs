@@ -34,6 +34,7 @@ pub mod request;
 mod schedules;
 mod security;
 pub mod undelete;
+mod upgrade;
 mod voters;
 mod yielding;
 

@@ -8,15 +8,17 @@ use synod_wire::messages::operate_cluster::{ClusterOperation as Operation, Outlo
 use super::ControllerContext;
 use super::draft::Draft;
 use super::minorities::{is_whole, losses};
+use super::upgrade::upgrade;
 use super::voters::LEAST_VOTERS;
 use crate::controller::plan::outlook;
 use crate::controller::request::Operate;
+use crate::failure_detection::connectivity::Connectivity;
 use crate::metadata::cordon::{DRAINED, MAINTENANCE, REBALANCING, flag};
 use crate::metadata::membership::{MOST_VOTERS, Member};
 use crate::metadata::record::ConfigScope;
 use crate::metadata::{
-    AdminError, AdminErrorKind as Kind, BrokerId, GROWTH_LEVEL, Membership, MetadataImage,
-    MetadataRecord, named, named_all,
+    AdminError, AdminErrorKind as Kind, BrokerId, Membership, MetadataImage, MetadataRecord, named,
+    named_all,
 };
 use crate::planted::{PlantedBug, is_planted};
 
@@ -27,9 +29,11 @@ pub fn operate(
     image: &MetadataImage,
     request: &Operate,
     context: &ControllerContext,
+    connectivity: &Connectivity,
 ) -> (Vec<MetadataRecord>, Result<Outlook, AdminError>) {
     let mut draft = Draft::new(image);
-    let done = records(image, request, context).and_then(|records| draft.add(records));
+    let done =
+        records(image, request, context, connectivity).and_then(|records| draft.add(records));
     let outlook = done.map(|()| Outlook {
         losses: losses(draft.image()).into_iter().map(|(_, loss)| loss).collect(),
         ..outlook(draft.image(), &request.survey)
@@ -37,14 +41,13 @@ pub fn operate(
     (draft.finish(request.dry_run), outlook)
 }
 
-fn records(image: &MetadataImage, request: &Operate, context: &ControllerContext) -> Records {
+fn records(
+    image: &MetadataImage,
+    request: &Operate,
+    context: &ControllerContext,
+    connectivity: &Connectivity,
+) -> Records {
     let operation = &request.operation;
-    if !matches!(
-        operation,
-        Operation::Look | Operation::Drain(_) | Operation::Undrain(_) | Operation::Upgrade(_)
-    ) {
-        check_level(image)?;
-    }
     let membership = context.membership(image);
     let member = |number: i32| {
         let unknown =
@@ -72,7 +75,7 @@ fn records(image: &MetadataImage, request: &Operate, context: &ControllerContext
         Operation::Remove(id) => remove(image, membership, member(id)?.id, request.dry_run)?,
         Operation::Vote(id, votes) => vote(image, membership, member(id)?, votes)?,
         Operation::Upgrade(version) => {
-            upgrade(image, membership, version.unwrap_or(context.level))?
+            upgrade(image, membership, version.unwrap_or(context.level), connectivity)?
         }
         Operation::UnsafeRecover(ref numbers) => {
             let mut next = membership.next();
@@ -191,24 +194,6 @@ fn vote(image: &MetadataImage, membership: &Membership, member: &Member, votes: 
     Ok(vec![next.into()])
 }
 
-fn upgrade(image: &MetadataImage, membership: &Membership, version: u16) -> Records {
-    let level = |id| image.broker(id).map_or(image.version(), |it| it.level);
-    let problem = match membership.ids().find(|id| level(*id) < version) {
-        _ if version == image.version() => return Ok(Vec::new()),
-        _ if version < image.version() => {
-            format!("The cluster version is {} and cannot be lowered.", image.version())
-        }
-        Some(id) => {
-            format!(
-                "Broker {id} supports only cluster version {}; restart it with a newer binary.",
-                level(id)
-            )
-        }
-        None => return Ok(vec![MetadataRecord::VersionRaised { version }]),
-    };
-    Err(AdminError::new(Kind::InvalidVersion, problem))
-}
-
 /// A voter that counts as lost may yet help to decide its own release, and be missed after that.
 fn check_majority(image: &MetadataImage, membership: &Membership) -> Result<(), AdminError> {
     let mut sets = [&membership.voters, &membership.old_voters].into_iter();
@@ -238,15 +223,6 @@ fn check_down(image: &MetadataImage, id: BrokerId) -> Result<(), AdminError> {
             "Broker {id} is still running with its data directory; stop it first, or drain it."
         ))),
         false => Ok(()),
-    }
-}
-
-pub(super) fn check_level(image: &MetadataImage) -> Result<(), AdminError> {
-    match image.has_level(GROWTH_LEVEL) {
-        true => Ok(()),
-        false => Err(refused(
-            "The cluster version is too old for this operation; run: synod cluster upgrade",
-        )),
     }
 }
 

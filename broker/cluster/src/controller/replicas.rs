@@ -13,7 +13,7 @@ use crate::controller::request::{
 };
 use crate::failure_detection::connectivity::Connectivity;
 use crate::metadata::error::{AdminError, AdminErrorKind as Kind};
-use crate::metadata::record::{ConfigScope, REPLICAS_LEVEL};
+use crate::metadata::record::ConfigScope;
 use crate::metadata::replica_change::without;
 use crate::metadata::replication_factor::WANTED_REPLICAS;
 use crate::metadata::{
@@ -40,7 +40,8 @@ pub fn change_replicas(
         records.extend(end_of_growth(image, item));
         // A cancellation pins too, or the rebalancer would start the same move again.
         let topic = image.topic(&item.topic);
-        records.extend(topic.and_then(|it| image.pinning(it.id, item.partition as usize, 1)));
+        records
+            .extend(topic.and_then(|it| MetadataImage::pinning(it.id, item.partition as usize, 1)));
         Ok(())
     });
     let outcomes = outcomes.collect();
@@ -68,11 +69,6 @@ fn change(
     let topic = image.topic(&item.topic).ok_or_else(unknown)?;
     let index = u32::try_from(item.partition).map_err(|_| unknown())?;
     let known = topic.partition(index).ok_or_else(unknown)?;
-    if !image.has_level(REPLICAS_LEVEL) {
-        let message = "Reassignment is not available until all registered brokers run a release \
-            that supports it.";
-        return Err(AdminError::new(Kind::InvalidRequest, message));
-    }
     let present = known.origin();
     let target = match &item.replicas {
         Some(target) => checked(image, target)?,

@@ -4,11 +4,8 @@ use synod_wire::schedule::TARGET;
 
 use super::create_topics::validate_topic_name;
 use crate::kafka_config::config_key::list_items;
-use crate::kafka_config::topic_config_table::SCHEDULE_PAUSED;
 use crate::metadata::image::ConfigMap;
-use crate::metadata::{
-    AdminError, AdminErrorKind, JOB_LEVEL, METADATA_TOPIC, MetadataImage, QUEUE_LEVEL, is_internal,
-};
+use crate::metadata::{AdminError, AdminErrorKind, METADATA_TOPIC, MetadataImage, is_internal};
 
 /// Checks the settings that a topic is about to have. The target need not exist yet.
 pub(super) fn check_schedule(
@@ -16,17 +13,11 @@ pub(super) fn check_schedule(
     topic: &str,
     configs: &ConfigMap,
 ) -> Result<(), AdminError> {
-    if configs.contains_key(SCHEDULE_PAUSED.name) && !image.has_level(JOB_LEVEL) {
-        let message = format!("{} needs cluster version {JOB_LEVEL}.", SCHEDULE_PAUSED.name);
-        return Err(AdminError::new(AdminErrorKind::InvalidConfig, message));
-    }
     let Some(target) = target_of(configs) else { return Ok(()) };
     let is_compacted = |policy: &String| list_items(policy).any(|item| item == "compact");
     let next = |name: &&str| target_of(&image.topic(name)?.configs);
     let mut chain = std::iter::successors(Some(target), next).take(image.partition_count() + 1);
-    let reason = if !image.has_level(QUEUE_LEVEL) {
-        format!("it needs cluster version {QUEUE_LEVEL}; run `synod cluster upgrade`")
-    } else if let Err(error) = validate_topic_name(target) {
+    let reason = if let Err(error) = validate_topic_name(target) {
         error.message
     } else if [topic, target].iter().any(|it| is_internal(it) || *it == METADATA_TOPIC) {
         "internal topics cannot take part in scheduled delivery".to_owned()

@@ -3,7 +3,6 @@
 use super::ControllerContext;
 use crate::controller::request::{AlterSecurity, Outcomes, SecurityItem};
 use crate::metadata::error::{AdminError, AdminErrorKind};
-use crate::metadata::record::SECURITY_LEVEL;
 use crate::metadata::{MetadataImage, MetadataRecord};
 use crate::security::{Change, SecurityImage};
 
@@ -22,11 +21,6 @@ pub fn alter_security(
 ) -> (Vec<MetadataRecord>, Outcomes<Vec<Change>>) {
     let (mut all, mut size) = (Vec::new(), image.security().size());
     let outcomes = request.items.iter().map(|item| {
-        if !image.has_level(SECURITY_LEVEL) {
-            let message = "Users, ACLs and quotas are not available until all registered brokers \
-                run a release that supports them.";
-            return Err(AdminError::new(AdminErrorKind::InvalidRequest, message));
-        }
         let changes = changes_of(image.security(), item)?;
         if all.len() + changes.len() > CHANGES_PER_REQUEST {
             let message = format!("One request can make at most {CHANGES_PER_REQUEST} changes.");

@@ -12,6 +12,7 @@ mod replay;
 mod replicas;
 mod topics;
 mod undelete;
+mod upgrade;
 
 use std::collections::BTreeMap;
 

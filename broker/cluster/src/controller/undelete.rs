@@ -12,7 +12,6 @@ use super::request::TopicRef;
 use super::schedules::check_schedule;
 use super::{ControllerContext, delete_topics, queues};
 use crate::limits::TOPICS_PER_CHANGE;
-use crate::metadata::record::UNDELETE_LEVEL;
 use crate::metadata::{
     AdminError, AdminErrorKind, BrokerId, MetadataImage, MetadataRecord, TopicId, TopicImage,
     is_internal,
@@ -36,8 +35,7 @@ pub(super) fn deletion(
     topic: &TopicImage,
     context: &ControllerContext,
 ) -> MetadataRecord {
-    let is_kept = image.has_level(UNDELETE_LEVEL)
-        && !image.deleted_topic_retention(context.deleted_topic_retention).is_zero()
+    let is_kept = !image.deleted_topic_retention(context.deleted_topic_retention).is_zero()
         && !is_internal(&topic.name)
         && can_resume_mirror(image, topic)
         && (topic.has_tiered_records() || !is_on_low_disk(topic, context));

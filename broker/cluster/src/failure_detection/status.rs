@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What a broker reports about itself, from cluster version 8 on.
+/// What a broker reports about itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BrokerStatus {
     /// Its wall clock as the operating system has it, in Unix milliseconds.

@@ -434,7 +434,6 @@ mod tests {
             fence_lock: None,
             schedule_target: None,
             schema_validation: None,
-            has_all_time_forms: image.has_level(crate::metadata::JOB_LEVEL),
             delete: true,
             compact: true,
             compression: Some(synod_wire::batch::Compression::Zstd),

@@ -11,8 +11,8 @@ use super::config_view::ConfigView;
 use super::schema_validation::SchemaValidation;
 use super::topic_config_table::topic_key;
 use crate::limits::{COMPACTION_STEP_SIZE, INTERNAL_SEGMENT_SIZE};
+use crate::metadata::TopicImage;
 use crate::metadata::internal_topics::is_internal;
-use crate::metadata::{JOB_LEVEL, TopicImage};
 
 /// The values in force for one topic on one broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,8 +69,6 @@ pub struct TopicConfig {
     pub schedule_target: Option<Arc<str>>,
     /// Set if producers' records are checked against the schema registry.
     pub schema_validation: Option<SchemaValidation>,
-    /// Whether the cluster version allows every form of a time in the scheduling headers.
-    pub has_all_time_forms: bool,
     /// Set while only a mirror may append.
     pub mirror: Option<MirrorState>,
     /// How fast this broker feeds new replicas.
@@ -219,7 +217,6 @@ impl TopicConfig {
             fence_lock: Some(text("fence.lock")).filter(|it| !it.is_empty()).map(Arc::from),
             schedule_target: schedule_target.map(Arc::from),
             schema_validation: SchemaValidation::of(&topic.configs),
-            has_all_time_forms: view.image.has_level(JOB_LEVEL),
             mirror: topic.mirror_state(),
             giving: rate(
                 "leader.replication.throttled.replicas",

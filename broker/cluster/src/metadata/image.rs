@@ -38,7 +38,7 @@ pub use super::broker_image::BrokerImage;
 use super::ids::{BrokerId, TopicId};
 use super::membership::Membership;
 use super::mirror::{Mirror, MirroredPartition, MirroredTopic};
-use super::record::{ClusterSnapshot, ConfigScope, MetadataRecord, PIN_LEVEL};
+use super::record::{BASE_LEVEL, ClusterSnapshot, ConfigScope, MetadataRecord};
 use super::{CompactionImage, METADATA_TOPIC, ReplicaChange, TopicMap};
 use crate::planted::{PlantedBug, is_planted};
 use crate::security::SecurityImage;
@@ -526,7 +526,8 @@ impl MetadataImage {
     }
 
     fn change_partition(&mut self, topic: TopicId, index: u32, record: &MetadataRecord) -> Applied {
-        let keeps_pins = self.version >= PIN_LEVEL;
+        // Older versions released a pin with every change, and their logs replay as they did.
+        let keeps_pins = self.version >= BASE_LEVEL;
         let topic = self.topics.edit(topic).ok_or(NO_TOPIC)?;
         let is_counted = !topic.is_deleted();
         let partition = topic.partitions.get_mut(index as usize).ok_or("no such partition")?;

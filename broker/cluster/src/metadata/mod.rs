@@ -30,10 +30,6 @@ pub use internal_topics::{
 };
 pub use membership::Membership;
 pub use names::{METADATA_TOPIC, learn as learn_names, named, named_all, note as note_name};
-pub use record::{
-    ARCHIVE_LEVEL, CLAIMS_LEVEL, DEFAULTS_LEVEL, DEFINITION_LEVEL, GROWTH_LEVEL, JOB_LEVEL, LEVEL,
-    MIRROR_LEVEL, MetadataRecord, PAGE_LEVEL, QUEUE_LEVEL, SCHEMA_LEVEL, SQS_LEVEL,
-    TRANSACTION_LEVEL,
-};
+pub use record::{BASE_LEVEL, DEFAULTS_LEVEL, LEVEL, MetadataRecord};
 pub use replica_change::ReplicaChange;
 pub use topic_map::TopicMap;

@@ -275,78 +275,12 @@ impl From<MirrorChange> for MetadataRecord {
     }
 }
 
-/// What this version understands: the metadata records up to [`MetadataRecord::SnapshotEnded`], and
-/// all that has a level below. Nothing is written, and nothing offered to clients, that a
-/// registered broker would refuse.
+/// The newest cluster version that this binary supports. What came with a version above
+/// [`BASE_LEVEL`] is neither written nor offered to clients until the cluster has that version.
 pub const LEVEL: u16 = DEFAULTS_LEVEL;
 
-/// From this level on brokers know of compaction.
-pub const COMPACTION_LEVEL: u16 = 1;
-
-/// From this level on brokers know of Kafka's `transaction.version` 2.
-pub const TRANSACTION_LEVEL: u16 = 2;
-
-/// From this level on a partition's replicas can be changed.
-pub const REPLICAS_LEVEL: u16 = 3;
-
-/// From this level on there are users, access rules and quotas.
-pub const SECURITY_LEVEL: u16 = 4;
-
-/// From this level on brokers join and leave. It is the first that a record has to put in force.
-pub const GROWTH_LEVEL: u16 = 5;
-
-/// From this level on the KV store can be restored from a snapshot.
-pub const RECOVERY_LEVEL: u16 = 6;
-
-/// From this level on there are group configs, the consumer protocol, share groups and schedules.
-pub const QUEUE_LEVEL: u16 = 7;
-
-/// From this level on there are mirrors.
-pub const MIRROR_LEVEL: u16 = 7;
-
-/// The level from which deleted topics can be restored.
-pub const UNDELETE_LEVEL: u16 = 8;
-
-/// The level from which brokers report their clocks and the state of their disks to each other.
-pub const STATUS_LEVEL: u16 = 8;
-
-/// The level from which queues have durable locks and receipts, and users have access keys.
-pub const JOB_LEVEL: u16 = 8;
-
-/// The level from which there are backups and tiered topics.
-pub const ARCHIVE_LEVEL: u16 = 8;
-
-/// The level from which clusters publish their claims in the object store, tiered objects are
-/// repaired, backups may be partial, and a restore pauses retention.
-pub const CLAIMS_LEVEL: u16 = 9;
-
-/// The level from which WAL files may have format 3.
-pub const WAL_OVERLAP_LEVEL: u16 = 8;
-
-/// The level from which leaders report their traffic, and can be pinned.
-pub const TRAFFIC_LEVEL: u16 = 8;
-
-/// The level from which a partition stays pinned when its leader or its replicas change.
-pub const PIN_LEVEL: u16 = 9;
-
-/// The level from which the states of share partitions have pages.
-pub const PAGE_LEVEL: u16 = 9;
-
-/// The level from which queues deliver runs of one key and records of a minimum age, accept older
-/// receipts for a deletion, and can have 50 tags.
-pub const SQS_LEVEL: u16 = 9;
-
-/// The level from which a queue is a record, and topics can delete their finished records.
-pub const DEFINITION_LEVEL: u16 = 9;
-
-/// The level from which all brokers enforce `record.protection`.
-pub const RECORD_PROTECTION_LEVEL: u16 = 9;
-
-/// The level from which a topic continues the leader epochs of a deleted one with its name.
-pub const RETIRED_ROUND_LEVEL: u16 = 9;
-
-/// The level from which there is a schema registry, and topics can validate their records.
-pub const SCHEMA_LEVEL: u16 = 9;
+/// The oldest cluster version at which a broker serves. It has a lower one raised at startup.
+pub const BASE_LEVEL: u16 = 9;
 
 /// The level from which the cluster keeps the stored state that its safe defaults need.
 pub const DEFAULTS_LEVEL: u16 = 10;

@@ -68,25 +68,11 @@ impl fmt::Debug for Secret {
 pub enum Change {
     AclAdded(Acl),
     AclRemoved(Acl),
-    CredentialSet {
-        user: Arc<str>,
-        credential: Arc<ScramCredential>,
-    },
-    CredentialRemoved {
-        user: Arc<str>,
-        mechanism: ScramMechanism,
-    },
-    QuotaSet {
-        entity: Entity,
-        key: QuotaKey,
-        quota: Option<Quota>,
-    },
+    CredentialSet { user: Arc<str>, credential: Arc<ScramCredential> },
+    CredentialRemoved { user: Arc<str>, mechanism: ScramMechanism },
+    QuotaSet { entity: Entity, key: QuotaKey, quota: Option<Quota> },
     SecretSet(Secret),
-    /// From cluster version 8.
-    AccessKeySet {
-        id: Arc<str>,
-        key: Option<AccessKey>,
-    },
+    AccessKeySet { id: Arc<str>, key: Option<AccessKey> },
 }
 
 impl SecurityImage {

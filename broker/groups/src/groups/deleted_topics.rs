@@ -6,7 +6,6 @@
 
 use std::sync::Arc;
 
-use synod_cluster::metadata::record::UNDELETE_LEVEL;
 use synod_cluster::metadata::{MetadataImage, TopicId};
 use synod_wire::Str;
 
@@ -69,9 +68,6 @@ pub(super) fn move_aside(
     image: &MetadataImage,
     records: &mut Vec<GroupRecord>,
 ) {
-    if !image.has_level(UNDELETE_LEVEL) {
-        return;
-    }
     let mut added = Vec::new();
     for record in &*records {
         let GroupRecord::Committed { group, partition: at, offset } = record else { continue };

@@ -35,7 +35,7 @@ pub(crate) async fn check(host: &Host, link: &Rc<Link>) -> Result<MirrorCheck, F
     let mirror = &Mirror { id: u64::MAX, settings: link.settings.clone(), ..Mirror::default() };
     let selection = &Selection::new(&mirror.settings).map_err(Fault::lasting)?;
     let reverse = reverse_mirrors(link, image).await?;
-    let copies_validation = schemas::would_copy_validation(host, link).await;
+    let copies_validation = schemas::would_copy_validation(link).await;
     let scan = &Scan { host, link, image, mirror, selection, source, reverse, copies_validation };
     let mut notes = Notes::default();
     let plan = topics::plan(scan, &mut notes);

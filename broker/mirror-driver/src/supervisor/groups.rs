@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::{StreamExt, stream};
 use synod_client::admin::ListedGroup;
 use synod_client::cluster::TopicPartition;
-use synod_cluster::metadata::{JOB_LEVEL, TopicId};
+use synod_cluster::metadata::TopicId;
 use synod_groups::groups::partition_state::{CopyState, PartitionState, StateKey};
 use synod_groups::groups::{CopyOffsets, CopyOutcome, SourceOffset};
 use synod_mirror::Status;
@@ -165,9 +165,6 @@ async fn store(
             scan.host
                 .call_coordinator(group, CopyOffsets { group: group.into(), number, offsets })
                 .await
-        }
-        Item::State(..) if !scan.image.has_level(JOB_LEVEL) => {
-            Err(format!("that needs cluster version {JOB_LEVEL}; run `synod cluster upgrade`"))
         }
         Item::State(key, state) => {
             match scan.host.call_coordinator(group, CopyState { key, number, state }).await? {

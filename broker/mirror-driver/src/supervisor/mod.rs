@@ -102,7 +102,8 @@ struct Scan<'a> {
     source: Arc<Metadata>,
     /// The source's mirrors of this cluster.
     reverse: Vec<MirrorStatus>,
-    /// Whether the settings for schema validation are copied.
+    /// Whether the settings for schema validation are copied. Those of a source with another
+    /// registry would reject all records here.
     copies_validation: bool,
 }
 
@@ -199,7 +200,7 @@ impl Supervisor {
         if mirror.state != MirrorState::Promoted {
             schemas::copy(&mut self.schemas, (host, link), mirror, notes).await;
         }
-        let copies_validation = schemas::copies_validation(&self.schemas, host);
+        let copies_validation = self.schemas.has_registry();
         let written = promotion::written(&mut self.locator, image, mirror).await;
         let promoted = promotion::final_ends(image, mirror);
         let (groups, mut read) = positions::read(link, selection, &promoted, notes).await?;

@@ -1,6 +1,5 @@
 //! The schemas of a source that has the built-in registry.
 
-use synod_cluster::metadata::SCHEMA_LEVEL;
 use synod_cluster::metadata::mirror::Mirror;
 use synod_registry::mirror::Follower;
 use synod_registry::{ApiError, Command};
@@ -23,17 +22,10 @@ pub(super) async fn copy(
     follower.warnings().iter().for_each(|warning| notes.warn("schemas", warning));
 }
 
-/// Whether topics get the source's settings for schema validation. Those of a source with another
-/// registry would reject all records here.
-pub(super) fn copies_validation(follower: &Follower, host: &Host) -> bool {
-    follower.has_registry() && host.image().has_level(SCHEMA_LEVEL)
-}
-
-/// The same for a mirror that is not created yet.
-pub(super) async fn would_copy_validation(host: &Host, link: &Link) -> bool {
+/// Whether a mirror that is not created yet would copy the settings for schema validation.
+pub(super) async fn would_copy_validation(link: &Link) -> bool {
     let subjects = fetch(link, "/subjects?deleted=true&limit=1".into()).await;
     subjects.is_ok_and(|list| list.is_some_and(|list| list != "[]"))
-        && host.image().has_level(SCHEMA_LEVEL)
 }
 
 /// `None` if the source is Kafka or an older Synod.

@@ -15,7 +15,7 @@ use synod_cluster::kafka_config::group_config_table::group_key;
 use synod_cluster::kafka_config::topic_config_table::{FENCE_LOCK, SCHEDULE_PAUSED, topic_key};
 use synod_cluster::kafka_config::{ConfigView, schema_validation};
 use synod_cluster::metadata::mirror::Protections;
-use synod_cluster::metadata::{DEFAULTS_LEVEL, DEFINITION_LEVEL, JOB_LEVEL, TopicImage};
+use synod_cluster::metadata::{DEFAULTS_LEVEL, TopicImage};
 use synod_cluster::text::shown;
 use synod_groups::groups::partition_state::is_reserved;
 use synod_mirror::Fault;
@@ -26,7 +26,6 @@ use synod_wire::mirror::MirrorState;
 use synod_wire::protection::{
     DELETION_PROTECTION, RECORD_PROTECTION, can_lose_records, guarded_settings, is_protection,
 };
-use synod_wire::queues::FINISHED_RETENTION;
 use synod_wire::schedule::TARGET;
 
 use super::positions::{CONCURRENCY, Position, Positions, subject};
@@ -132,18 +131,7 @@ pub(super) async fn describe<'a>(
         for topic in topics {
             match results.iter().find(|result| *result.resource_name == *topic.name) {
                 Some(found) if !found.error_code.is_error() => {
-                    let mut described = translate(&found.configs, &copied, &local);
-                    // Older brokers would run the scheduler on the copy.
-                    if !scan.image.has_level(JOB_LEVEL)
-                        && described.overrides.remove(TARGET).is_some()
-                    {
-                        let reason = format!("copying {TARGET} needs cluster version {JOB_LEVEL}");
-                        notes.problem(format!("topic {}", shown(&topic.name)), reason);
-                    }
-                    if !scan.image.has_level(DEFINITION_LEVEL) {
-                        described.overrides.remove(FINISHED_RETENTION);
-                    }
-                    all.push((*topic, described));
+                    all.push((*topic, translate(&found.configs, &copied, &local)));
                 }
                 found => {
                     let code = found.map_or("no response", |result| result.error_code.name());
@@ -245,11 +233,10 @@ pub(super) async fn copy_queues(
     notes: &mut Notes,
 ) -> Result<(), Fault> {
     let admin = scan.link.admin().await?;
-    let definitions = if !groups.is_empty() && scan.image.has_level(DEFINITION_LEVEL) {
-        admin.queue_definitions(None).await.map_err(fault)?
-    } else {
-        BTreeMap::new()
-    };
+    if groups.is_empty() {
+        return Ok(());
+    }
+    let definitions = admin.queue_definitions(None).await.map_err(fault)?;
     let read = stream::iter(groups).map(async |group| (admin.group_configs(&group).await, group));
     for (configs, group) in read.buffered(CONCURRENCY).collect::<Vec<_>>().await {
         let configs = match configs {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use synod_cluster::controller::request::LedPartition;
 use synod_cluster::metadata::mirror::{MirroredPartition, Seal};
-use synod_cluster::metadata::{JOB_LEVEL, TopicId, TopicImage, named};
+use synod_cluster::metadata::{TopicId, TopicImage, named};
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_cluster::state_log::Now;
 use synod_log::batch::Batch;
@@ -306,10 +306,7 @@ impl Leader {
         let reaches_start = known.start.is_some_and(|start| end >= start);
         if reaches_start || it.is_protected {
             let divergent = it.divergent_offsets();
-            if divergent.is_some()
-                && divergent != known.divergent
-                && self.reads.calls().image().has_level(JOB_LEVEL)
-            {
+            if divergent.is_some() && divergent != known.divergent {
                 self.reading = Reading::Located(*source);
                 self.send(MirroredPartition { divergent, ..it.next() });
                 return Ok(());
@@ -406,9 +403,7 @@ impl Leader {
         let seal = Some(Seal { copied_end, end, aborted: open, source });
         let synced_ms = self.lag.synced.map_or(it.known.synced_ms, |it| it.wall_ms);
         // A failover can come before a reversed mirror has compared its log with the source's.
-        let can_report = self.reads.calls().image().has_level(JOB_LEVEL);
-        let divergent = it.divergent_offsets().filter(|_| can_report);
-        let divergent = divergent.or_else(|| it.known.divergent.clone());
+        let divergent = it.divergent_offsets().or_else(|| it.known.divergent.clone());
         self.send(MirroredPartition { seal, synced_ms, divergent, ..it.next() });
     }
 

@@ -9,7 +9,7 @@ use synod_wire::jobs::UNLIMITED_DELIVERIES;
 use super::cache::{Need, Stall};
 use super::fetch::Claim;
 use super::pace::DEFAULT_RECORDS;
-use super::queue::{Piece, Queue, Search};
+use super::queue::{MAX_RETRYING, Piece, Queue, Search};
 use super::records::{Attempts, Holder, Lock, Term, delivery_limit};
 use super::{Acquired, AcquiredRange, FetchLimits, Receiver, Worker};
 
@@ -147,7 +147,7 @@ impl Queue {
             }
             _ if settings.ordered_by_key => {}
             Worker::Member(_) if !settings.has_record_limit => {}
-            _ => preferred = self.turns.preferred(&self.records, self.max_retrying()),
+            _ => preferred = self.turns.preferred(&self.records, MAX_RETRYING),
         }
         for offsets in preferred.into_iter().chain([Some(0..u64::MAX)]).flatten() {
             if pieces.is_empty() {

@@ -164,8 +164,7 @@ pub enum Change {
         offset: u64,
         error: String,
     },
-    /// Counts the records before this offset as expired, unless they are locked or dead letters. It
-    /// needs cluster version 9.
+    /// Counts the records before this offset as expired, unless they are locked or dead letters.
     Expire(u64),
 }
 

@@ -6,16 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use synod_cluster::kafka_config::ShareSettings;
 use synod_cluster::state_log::Now;
-use synod_groups::groups::partition_state::{
-    ReadState, StateError, StateRead, WritePages, WriteState,
-};
+use synod_groups::groups::partition_state::{ReadState, StateError, StateRead, WritePages};
 use synod_log::key::PartitionKey;
 use synod_replica::partition::LogReader;
 use synod_wire::ErrorCode;
 use synod_wire::jobs::Queue;
 
 use super::batch::LogBatch;
-use super::encoding::Format;
 
 /// What the metadata says about a share partition.
 #[derive(Clone, Debug, Default)]
@@ -29,8 +26,6 @@ pub(super) struct Settings {
     pub(super) target: Option<Target>,
     /// The group was a queue, which is deleted. Only Kafka's clients can start it again.
     pub(super) is_deleted: bool,
-    /// The newest stored form that the cluster version allows.
-    pub(super) format: Format,
     /// See [`PAGE_SIZE`](super::PAGE_SIZE).
     pub(super) page_size: usize,
 }
@@ -85,8 +80,7 @@ impl Step<'_> {
 /// Each command results in exactly one [`Event`].
 pub(super) enum Command {
     Read(ReadState),
-    Write(WriteState),
-    WritePages(WritePages),
+    Write(WritePages),
     Append {
         key: PartitionKey,
         batch: Bytes,

@@ -17,15 +17,15 @@
 //! members. The coordinator stores the pages after the tail separately, and joins them for a read.
 //! The number of unfinished records shows that none of them is missing.
 //!
-//! Below cluster version 9 there are no pages, and the detail of a range is one number, with the
-//! delivery count in its lowest 16 bits:
+//! Version 1, which release 0.3 stored and mirrors copy, has no pages. The detail of a range is one
+//! number, with the delivery count in its lowest 16 bits:
 //!
 //! ```text
 //! state   = version(1) (end - start) wall-clock-ms round expired-count key key ranges
 //! ```
 //!
-//! Version 0 is written below cluster version 8. It has only the first three numbers and the
-//! sections, with 8 bits for the count. It stores an acquired record without its last delivery.
+//! Version 0, of release 0.2, is only read. It has the first three numbers and the sections, with 8
+//! bits for the count. It stores an acquired record without its last delivery.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -52,9 +52,8 @@ const SHORT: u64 = 2;
 const LONG: u64 = 3;
 
 /// The versions of the stored form, by what each has added.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Format {
-    #[default]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Format {
     Counts = 0,
     Locks = 1,
     Pages = 2,
@@ -82,25 +81,33 @@ type Section = Vec<(Range<u64>, Detail)>;
 
 impl Records {
     /// All but the pages. `round` is that of the leader.
-    pub(super) fn encode(&self, format: Format, round: u32, now: Now) -> Bytes {
+    pub(super) fn encode(&self, round: u32, now: Now) -> Bytes {
         let mut out = Vec::new();
-        let start = self.start();
-        let mut header = vec![format as u64, self.end - start];
-        if format < Format::Pages {
-            header.push(wall_ms(now));
-        }
-        if format >= Format::Locks {
-            header.extend([round.into(), self.expired_count]);
-            header.extend(self.receipt_key.unwrap_or_default().0);
-        }
-        header.into_iter().for_each(|number| put(&mut out, number));
-        if format == Format::Pages {
-            put(&mut out, self.unfinished_count());
-            self.put_page(&mut out, start.max(self.pages.end)..self.end, now);
-        } else {
-            self.put_ranges(&mut out, start..self.end, format, now);
-        }
+        put(&mut out, Format::Pages as u64);
+        put(&mut out, self.end - self.start());
+        self.put_summary(&mut out, round);
+        put(&mut out, self.unfinished_count());
+        self.put_page(&mut out, self.start().max(self.pages.end)..self.end, now);
         out.into()
+    }
+
+    /// The whole state in one piece, as mirrors copy it.
+    pub(super) fn encode_unpaged(&self, round: u32, now: Now) -> Bytes {
+        let mut out = Vec::new();
+        put(&mut out, Format::Locks as u64);
+        put(&mut out, self.end - self.start());
+        put(&mut out, wall_ms(now));
+        self.put_summary(&mut out, round);
+        self.put_ranges(&mut out, self.start()..self.end, Format::Locks, now);
+        out.into()
+    }
+
+    fn put_summary(&self, out: &mut Vec<u8>, round: u32) {
+        put(out, round.into());
+        put(out, self.expired_count);
+        for half in self.receipt_key.unwrap_or_default().0 {
+            put(out, half);
+        }
     }
 
     pub(super) fn encode_page(&self, offsets: Range<u64>, now: Now) -> Bytes {
@@ -122,7 +129,6 @@ impl Records {
         let mut indexes = BTreeMap::new();
         let locks = section(self.acquired.within(offsets.clone()), |lock| {
             let (kind, holder) = match &lock.holder {
-                _ if format == Format::Counts => return plain(lock.attempts.count - 1, 0),
                 Holder::Receive { id: id @ 1.., number }
                     if number + STORED_RECEIVES > self.receive_count =>
                 {
@@ -150,16 +156,14 @@ impl Records {
         ] {
             put_section(out, offsets.start, format, section);
         }
-        if format >= Format::Locks {
-            put(out, members.len() as u64);
-            members.into_iter().for_each(|member| put_text(out, member));
-            let errors = self.errors.range(offsets.clone());
-            let errors = errors.filter(|(offset, _)| self.archiving.get(**offset).is_some());
-            put(out, errors.clone().count() as u64);
-            for (offset, error) in errors {
-                put(out, offset - offsets.start);
-                put_text(out, error);
-            }
+        put(out, members.len() as u64);
+        members.into_iter().for_each(|member| put_text(out, member));
+        let errors = self.errors.range(offsets.clone());
+        let errors = errors.filter(|(offset, _)| self.archiving.get(**offset).is_some());
+        put(out, errors.clone().count() as u64);
+        for (offset, error) in errors {
+            put(out, offset - offsets.start);
+            put_text(out, error);
         }
     }
 

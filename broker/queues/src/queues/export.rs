@@ -3,7 +3,6 @@
 use synod_cluster::state_log::Now;
 use synod_groups::groups::partition_state::{PartitionState, StateCounts};
 
-use super::encoding::Format;
 use super::records::Records;
 
 /// Keeps the finished records, the delivery counts and the unwritten dead letters. Locks, receipts
@@ -22,7 +21,7 @@ pub fn exported(state: &PartitionState) -> Option<PartitionState> {
     let StateCounts { finished, dead, .. } = state.counts;
     Some(PartitionState {
         start_offset: records.start(),
-        data: records.encode(Format::Locks, u32::MAX, Now::default()),
+        data: records.encode_unpaged(u32::MAX, Now::default()),
         counts: StateCounts { finished, dead, ..StateCounts::default() },
     })
 }

@@ -18,11 +18,8 @@ const CHUNK: u64 = 4096;
 
 /// With this many records in backoff, or ranges of unwritten dead letters, no record is delivered
 /// for the first time. Together with the look-ahead, these bound the size of the stored state.
-const MAX_RETRYING: u64 = 1 << 20;
+pub(super) const MAX_RETRYING: u64 = 1 << 20;
 const MAX_ARCHIVING_RANGES: usize = 1 << 13;
-
-/// The limit while each write holds the whole state.
-const MAX_UNPAGED_RETRYING: u64 = 1 << 15;
 
 /// A record whose timestamp is further ahead than this has a wrong one, and is not delayed.
 const MAX_CLOCK_ERROR_MS: u64 = 60_000;
@@ -36,8 +33,6 @@ pub(super) struct Queue {
     pub(super) turns: Turns,
     /// An earlier leader may have delivered the records before this offset without storing that.
     pub(super) inherited_end: u64,
-    /// Whether the state is stored in pages.
-    pub(super) is_paged: bool,
 }
 
 /// What a search reads with.
@@ -232,12 +227,8 @@ impl Queue {
 
     /// Whether no record may be delivered for the first time.
     fn is_full(&self) -> bool {
-        self.records.retrying.offset_count() >= self.max_retrying()
+        self.records.retrying.offset_count() >= MAX_RETRYING
             || self.records.archiving.range_count() >= MAX_ARCHIVING_RANGES
-    }
-
-    pub(super) fn max_retrying(&self) -> u64 {
-        if self.is_paged { MAX_RETRYING } else { MAX_UNPAGED_RETRYING }
     }
 
     fn next_available(&mut self, from: u64) -> Option<(Range<u64>, Attempts)> {

@@ -4,17 +4,16 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use synod_cluster::kafka_config::{ConfigView, ShareSettings, StaticConfigs, TopicConfig};
-use synod_cluster::metadata::{BrokerId, JOB_LEVEL, PAGE_LEVEL, TopicId};
+use synod_cluster::metadata::{BrokerId, TopicId};
 use synod_cluster::state_log::Unserved;
 use synod_groups::groups::partition_state::StateError;
 use synod_log::key::PartitionKey;
 use synod_replica::attached::{Attached, AttachedKind, Context, Next};
-use synod_replica::calls::{Append, AppendAccepted, Caller, Port};
+use synod_replica::calls::{AppendAccepted, Caller, Port};
 use synod_replica::memory::{Budget, Charge};
 use synod_wire::jobs::{Queue, UNLIMITED_DELIVERIES};
 
 use super::context::{Command, Event, Settings, Step, Target};
-use super::encoding::Format;
 use super::pages::PAGE_SIZE;
 use super::share_partition::{BASE_SIZE, SharePartition};
 use super::{Action, QueueError, QueueRequest};
@@ -235,19 +234,11 @@ impl Queues {
             (Command::Write(write), Some(key)) => {
                 caller.call(key, write, |it| respond(Event::Written(it.unwrap_or(Err(FAILED)))));
             }
-            (Command::WritePages(write), Some(key)) => {
-                caller.call(key, write, |it| respond(Event::Written(it.unwrap_or(Err(FAILED)))));
-            }
             (Command::Read(_), None) => caller.spawn(|| respond(Event::Read(Err(FAILED)))),
-            (Command::Write(_) | Command::WritePages(_), None) => {
-                caller.spawn(|| respond(Event::Written(Err(FAILED))))
-            }
+            (Command::Write(_), None) => caller.spawn(|| respond(Event::Written(Err(FAILED)))),
             (Command::Append { key, batch, epoch }, _) => {
                 let reply = caller.reply(move |result| respond(Event::Appended { epoch, result }));
-                match caller.calls().image().has_level(JOB_LEVEL) {
-                    true => caller.calls().append(key, AppendAccepted(batch), reply),
-                    false => caller.calls().append(key, Append(batch), reply),
-                }
+                caller.calls().append(key, AppendAccepted(batch), reply);
             }
             (Command::Spawn(work), _) => caller.spawn(|| respond(work())),
         }
@@ -273,16 +264,9 @@ fn settings(group: &str, key: PartitionKey, view: &ConfigView<'_>, page_size: us
     if share.archives_on_receive && share.dead_letters.is_some() && target.is_none() {
         share.delivery_count_limit = UNLIMITED_DELIVERIES;
     }
-    let format = if view.image.has_level(PAGE_LEVEL) {
-        Format::Pages
-    } else if view.image.has_level(JOB_LEVEL) {
-        Format::Locks
-    } else {
-        Format::Counts
-    };
     let is_deleted =
         view.image.deleted_queue(group).is_some() && view.image.find_queue(group).is_none();
-    Settings { share, topic, partition_count, queue, target, is_deleted, format, page_size }
+    Settings { share, topic, partition_count, queue, target, is_deleted, page_size }
 }
 
 /// Share partitions grow freely in the first half of the budget. After that each is limited to a

@@ -18,7 +18,6 @@ use synod_wire::batch::Batches;
 use super::cache::{Cache, REMOTE_POLL_MS};
 use super::context::{Command, Event, Settings, Step};
 use super::dead_letters::{Archiver, describe};
-use super::encoding::Format;
 use super::fetch::Waiter;
 use super::queue::{Queue, Search};
 use super::records::Records;
@@ -288,7 +287,7 @@ impl SharePartition {
         records.dead_count = state.counts.dead;
         records.build_timers();
         // The state must name a round before this leader's records can be lost.
-        records.is_dirty |= round == u32::MAX && self.settings.format >= Format::Locks;
+        records.is_dirty |= round == u32::MAX;
         self.archiver.handle_durable(0..u64::MAX, &records);
         let inherited_end = if state.data.is_empty() { 0 } else { step.high_watermark };
         let turns = Turns::new(records.end);
@@ -352,7 +351,6 @@ impl SharePartition {
         self.find_start(step);
         self.step_deferred(step);
         if let Some(queue) = &mut self.queue {
-            queue.is_paged = self.settings.format == Format::Pages;
             if self.archiver.revive(&mut queue.records, &self.settings) {
                 // It is built again, with these records.
                 queue.order = None;

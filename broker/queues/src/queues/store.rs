@@ -14,7 +14,6 @@ use synod_groups::groups::partition_state::{
 };
 
 use super::context::{Command, Settings, Step};
-use super::encoding::Format;
 use super::records::Records;
 use super::{AcquiredRange, QueueError};
 
@@ -196,15 +195,13 @@ impl Store {
         // be in flight.
         self.sequence = (self.sequence + 1).max(step.now.mono_ms << 10);
         let first_sequence = *self.first_sequence.get_or_insert(self.sequence);
-        let rewrite =
-            (settings.format == Format::Pages).then(|| records.repage(settings.page_size));
-        let data = records.encode(settings.format, self.round, step.now);
+        let rewrite = records.repage(settings.page_size);
+        let data = records.encode(self.round, step.now);
         let state = PartitionState { start_offset, data, counts };
         let Store { round, epoch, sequence, read_sequence, .. } = *self;
         let write = WriteState { key: self.key.clone(), round, epoch, sequence, state };
-        let Some(rewrite) = rewrite else { return Command::Write(write) };
         let encode = |page: Range<u64>| (page.start, records.encode_page(page, step.now));
-        Command::WritePages(WritePages {
+        Command::Write(WritePages {
             write,
             read_sequence,
             first_sequence,

@@ -8,7 +8,7 @@ use synod_log::key::PartitionKey;
 use synod_replica::calls::{Call, Calls};
 
 /// Counts the pending records: all, or those with a schedule id. The response is `None` while the
-/// leader's index is behind. Brokers serve it from cluster version 8.
+/// leader's index is behind.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CountPending(pub Option<Bytes>);
 

@@ -24,7 +24,7 @@ const PRODUCE_VERSION: i16 = 9;
 pub struct Append(pub Bytes);
 
 /// As [`Append`], for records that a queue has accepted already: the topic's size limit does not
-/// apply. Brokers serve it from cluster version 8.
+/// apply.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct AppendAccepted(pub Bytes);
 

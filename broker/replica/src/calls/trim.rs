@@ -6,8 +6,7 @@ use synod_log::key::PartitionKey;
 
 use super::{Call, Calls, Job};
 
-/// Deletes the records before an offset. The response is the new start, once it is durable. Brokers
-/// serve it from cluster version 8.
+/// Deletes the records before an offset. The response is the new start, once it is durable.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Trim(pub u64);
 

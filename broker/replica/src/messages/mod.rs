@@ -118,21 +118,6 @@ pub struct LagTold {
 }
 
 impl ControlMessage {
-    /// Whether only brokers understand it that know how a cluster grows.
-    pub fn is_of_growth(&self) -> bool {
-        match self {
-            ControlMessage::Partition(it) => {
-                matches!(it.message, Message::Learn(_) | Message::Learned(_))
-            }
-            other => {
-                matches!(
-                    other,
-                    ControlMessage::Candidacy { .. } | ControlMessage::Membership { .. }
-                )
-            }
-        }
-    }
-
     /// Whether it is about lag, of groups or replicas, which only what is shown depends on.
     pub fn is_about_lag(&self) -> bool {
         use ControlMessage::{IsrReport, LagAnswer, LagQuestion};
@@ -176,7 +161,7 @@ pub struct BrokerHeartbeat {
     pub metadata_end: u64,
     /// How far the sender's journal has come. The link notes that.
     pub progress: u64,
-    /// Present from cluster version 8 on. It is encoded beside the heartbeat, whose own encoding
+    /// It is encoded beside the heartbeat, whose own encoding
     /// older releases must be able to read.
     #[serde(skip)]
     pub health: Option<HeartbeatHealth>,

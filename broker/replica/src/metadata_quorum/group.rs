@@ -13,7 +13,6 @@ use synod_cluster::controller::{Ask, ControllerContext, ControllerRequest, Regis
 use synod_cluster::failure_detection::connectivity::{Connectivity, Report, Sighting};
 use synod_cluster::failure_detection::status::BrokerStatus;
 use synod_cluster::limits::{BROKER_TIMEOUT_TICKS, HEARTBEAT_TICKS};
-use synod_cluster::metadata::record::STATUS_LEVEL;
 use synod_cluster::metadata::{
     AdminError, BrokerId, IncarnationId, Membership, MetadataImage, TopicId, named,
 };
@@ -386,8 +385,7 @@ impl Group {
     }
 
     pub(super) fn peer_clocks(&self) -> synod_cluster::clock::PeerClocks {
-        let incarnation = IncarnationId(self.registering.incarnation().random);
-        self.host.service().peer_clocks(incarnation, self.copies() == Copies::One)
+        self.host.service().peer_clocks(self.copies() == Copies::One)
     }
 
     /// What is to be sent to other brokers.
@@ -551,9 +549,8 @@ impl Group {
         };
         let incarnation = self.registering.incarnation();
         let metadata_end = service.log().end();
-        // Only the registered incarnation is known to support the cluster version.
+        // Whether the receiver is lost holds only for its registered incarnation.
         let known = self.image().broker(receiver).filter(|it| connectivity.was_heard(it));
-        let known = known.filter(|_| self.image().has_level(STATUS_LEVEL));
         let health = known.zip(connectivity.status(BrokerId(self.me.0)));
         let health =
             health.map(|(it, own)| HeartbeatHealth { sender: *own, is_receiver_lost: it.lost });

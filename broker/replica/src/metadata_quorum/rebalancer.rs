@@ -15,10 +15,8 @@ use synod_cluster::controller::{
 use synod_cluster::failure_detection::connectivity::Connectivity;
 use synod_cluster::limits::REPLICA_TICK;
 use synod_cluster::metadata::cordon::{REBALANCING, flag};
-use synod_cluster::metadata::record::{ConfigScope, REPLICAS_LEVEL};
-use synod_cluster::metadata::{
-    BrokerId, GROWTH_LEVEL, MetadataImage, MetadataRecord, TopicId, policy,
-};
+use synod_cluster::metadata::record::ConfigScope;
+use synod_cluster::metadata::{BrokerId, MetadataImage, MetadataRecord, TopicId, policy};
 
 /// Time between two looks, in ticks of 50 ms.
 const LOOK_TICKS: u64 = 4;
@@ -119,10 +117,7 @@ impl Rebalancer {
         context: &ControllerContext,
         census: &mut Census,
     ) -> Vec<MetadataRecord> {
-        if tick < self.look_tick
-            || !image.has_level(REPLICAS_LEVEL)
-            || !connectivity.is_informed(&image.voters())
-        {
+        if tick < self.look_tick || !connectivity.is_informed(&image.voters()) {
             return Vec::new();
         }
         let since = *self.since.get_or_insert(tick);
@@ -155,20 +150,17 @@ impl Rebalancer {
         if !image.has_level(context.level) {
             records.extend(self.upgrade(tick, image, context));
         }
-        if image.has_level(GROWTH_LEVEL) {
+        records
+            .extend(choose_voters(image, membership, connectivity, &self.survey).map(Into::into));
+        if context.rebalances
+            && self.lost_since.len() == self.survey.abandoned.len()
+            && tick >= self.skew_tick.max(since) + SKEW_TICKS
+        {
+            self.skew_tick = tick;
             records.extend(
-                choose_voters(image, membership, connectivity, &self.survey).map(Into::into),
+                is_skewed(image, &self.survey)
+                    .then(|| flag(ConfigScope::AllBrokers, REBALANCING, true)),
             );
-            if context.rebalances
-                && self.lost_since.len() == self.survey.abandoned.len()
-                && tick >= self.skew_tick.max(since) + SKEW_TICKS
-            {
-                self.skew_tick = tick;
-                records.extend(
-                    is_skewed(image, &self.survey)
-                        .then(|| flag(ConfigScope::AllBrokers, REBALANCING, true)),
-                );
-            }
         }
         // Until the leaders have reported their sizes, every copy would seem to fit.
         let is_surveyed = tick >= since + SURVEY_TICKS;

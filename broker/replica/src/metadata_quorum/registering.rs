@@ -1,22 +1,31 @@
 //! Registers this broker's incarnation with the controller, and retries until that succeeds.
+//!
+//! A cluster version below [`BASE_LEVEL`] is raised first, so the broker leads nothing until then.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError};
 
+use synod_cluster::controller::request::Operate;
 use synod_cluster::controller::{Answer, Ask, ControllerRequest, RegisterBroker};
 use synod_cluster::metadata::image::BrokerImage;
 use synod_cluster::metadata::policy::{self, POLICY_KEYS};
-use synod_cluster::metadata::{AdminError, AdminErrorKind, DEFAULTS_LEVEL, MetadataImage};
+use synod_cluster::metadata::{
+    AdminError, AdminErrorKind, BASE_LEVEL, DEFAULTS_LEVEL, MetadataImage,
+};
 use synod_cluster::state_log::NotDone;
 use synod_log::data_dir::Starts;
+use synod_wire::messages::operate_cluster::ClusterOperation;
 
 use crate::messages::Incarnation;
 use crate::partition::PartitionError;
 
 /// Time between two attempts.
 const RETRY_TICKS: u64 = 10;
+
+/// Attempts to raise the cluster version between two warnings.
+const WARNING_PERIOD: u64 = 30;
 
 /// Registers one start of the broker, again and again until the image has it. The data directory
 /// remembers by which starts the cluster may know it.
@@ -28,6 +37,7 @@ pub(super) struct Registering {
     due_tick: u64,
     asked: Option<Receiver<Result<Answer, NotDone>>>,
     refusal: Option<AdminError>,
+    rejected_raises: u64,
     /// The settings that were reported as overruled by the cluster's policy.
     overruled: BTreeSet<&'static str>,
 }
@@ -41,6 +51,7 @@ impl Registering {
             due_tick: 0,
             asked: None,
             refusal: None,
+            rejected_raises: 0,
             overruled: BTreeSet::new(),
         }
     }
@@ -83,13 +94,16 @@ impl Registering {
     }
 
     fn ask(&mut self, image: &MetadataImage) -> Result<Option<ControllerRequest>, PartitionError> {
+        if image.cluster_id().is_some() && !image.has_level(BASE_LEVEL) {
+            let raise = Operate::new(ClusterOperation::Upgrade(Some(BASE_LEVEL)), false);
+            return Ok(self.asked.is_none().then(|| self.request(Ask::Operate(raise))));
+        }
         let own = self.incarnation();
         let known = image.broker(self.registration.broker).map(BrokerImage::registered);
         if let Some(known) = known {
             is_noted(self.starts.confirm(known))?;
         }
-        let is_registered =
-            known == Some(own.into()) && !self.is_underrated(image) && self.has_declared(image);
+        let is_registered = known == Some(own.into()) && self.has_declared(image);
         if is_registered {
             self.report_overruled(image);
         }
@@ -100,19 +114,13 @@ impl Registering {
         if !is_noted(self.starts.add(own.into()))? {
             return Ok(None);
         }
-        let (request, answer) =
-            ControllerRequest::new(Ask::RegisterBroker(self.registration.clone()));
-        self.asked = Some(answer);
-        Ok(Some(request))
+        Ok(Some(self.request(Ask::RegisterBroker(self.registration.clone()))))
     }
 
-    /// Whether the cluster believes that this broker understands less than it does: an older
-    /// controller registered it, which did not look at that. The present one does, or is this one.
-    fn is_underrated(&self, image: &MetadataImage) -> bool {
-        let RegisterBroker { broker, level, .. } = self.registration;
-        let known = |id| image.broker(id).map_or(0, |known| known.level);
-        let controller = image.controller_id();
-        known(broker) < level && controller.is_some_and(|it| it == broker || known(it) >= level)
+    fn request(&mut self, ask: Ask) -> ControllerRequest {
+        let (request, answer) = ControllerRequest::new(ask);
+        self.asked = Some(answer);
+        request
     }
 
     /// False after the cluster version is raised to one that has a policy.
@@ -141,6 +149,18 @@ impl Registering {
         }
     }
 
+    /// The first rejection may only mean that this broker's image is outdated.
+    fn report_obstacle(&mut self, error: AdminError) {
+        self.rejected_raises += 1;
+        if self.rejected_raises % WARNING_PERIOD == 2 {
+            tracing::warn!(
+                %error,
+                "cannot raise the cluster version to {BASE_LEVEL}, so this broker does not serve; \
+                 restart all brokers with this release, or upgrade them to 0.4.0 first"
+            );
+        }
+    }
+
     fn take_answer(&mut self) {
         let Some(answer) = &mut self.asked else { return };
         let outcome = match answer.try_recv() {
@@ -152,6 +172,13 @@ impl Registering {
         self.due_tick = self.tick + RETRY_TICKS;
         match outcome {
             Ok(Answer::Done(Ok(()))) => {}
+            Ok(Answer::Outlook(Ok(_))) => {
+                tracing::info!(
+                    "raised the cluster version to {BASE_LEVEL}, which this release needs"
+                );
+                self.due_tick = self.tick;
+            }
+            Ok(Answer::Outlook(Err(error))) => self.report_obstacle(error),
             Ok(Answer::Done(Err(error))) if error.kind == AdminErrorKind::StaleIncarnation => {
                 tracing::error!(
                     %error,

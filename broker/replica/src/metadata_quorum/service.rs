@@ -11,10 +11,7 @@ use synod_cluster::controller::{
 };
 use synod_cluster::failure_detection::connectivity::Connectivity;
 use synod_cluster::limits::CONTROL_BODY_SIZE;
-use synod_cluster::metadata::record::STATUS_LEVEL;
-use synod_cluster::metadata::{
-    BrokerId, IncarnationId, MetadataImage, MetadataRecord, learn_names, note_name,
-};
+use synod_cluster::metadata::{BrokerId, MetadataImage, MetadataRecord, learn_names, note_name};
 use synod_cluster::reply::Reply;
 use synod_cluster::state_log::{AppliedState, NotDone, Now, Service, StateLog, StateMachine};
 use synod_paxos::NodeId;
@@ -85,15 +82,10 @@ impl MetadataService {
     }
 
     /// The clocks in the recent heartbeats. `is_alone`: no other broker is a voter.
-    pub(super) fn peer_clocks(&self, incarnation: IncarnationId, is_alone: bool) -> PeerClocks {
-        let (image, connectivity) = (self.log.state(), &self.connectivity);
-        // Before this incarnation is registered, the image may have an outdated cluster version.
-        let is_current = image.broker(self.me).is_some_and(|it| it.incarnation == incarnation);
+    pub(super) fn peer_clocks(&self, is_alone: bool) -> PeerClocks {
+        let connectivity = &self.connectivity;
         let statuses = connectivity.heard().filter_map(|it| connectivity.status(it));
-        PeerClocks {
-            times_ms: statuses.map(|it| it.wall_ms).collect(),
-            are_expected: !is_alone && (!is_current || image.has_level(STATUS_LEVEL)),
-        }
+        PeerClocks { times_ms: statuses.map(|it| it.wall_ms).collect(), are_expected: !is_alone }
     }
 
     /// Hands this broker's requests to the controller, and does what the state of the cluster asks

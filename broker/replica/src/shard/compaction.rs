@@ -7,7 +7,6 @@ use synod_cluster::controller::Ask;
 use synod_cluster::controller::request::{CompactionReport, DueCompaction, LedPartition};
 use synod_cluster::kafka_config::CompactionConfig;
 use synod_cluster::limits::{COMPACTION_BACKOFF, LEADERSHIP_REQUEST_PARTITIONS};
-use synod_cluster::metadata::record::COMPACTION_LEVEL;
 use synod_cluster::metadata::{TopicId, named};
 use synod_cluster::state_log::Now;
 use synod_log::LogError;
@@ -275,7 +274,7 @@ impl Shard {
 
     fn report_compaction(&mut self, now: Now) {
         let (me, image) = (self.place.broker, self.reconciler.image());
-        if !self.compactor.reporting.is_free() || !image.has_level(COMPACTION_LEVEL) {
+        if !self.compactor.reporting.is_free() {
             return;
         }
         let (mut done, mut due) = (Vec::new(), Vec::new());

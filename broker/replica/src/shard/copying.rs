@@ -6,9 +6,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use synod_cluster::kafka_config::topic_config::CopyRate;
-use synod_cluster::metadata::{
-    GROWTH_LEVEL, MetadataImage, PartitionImage, ReplicaChange, TopicId,
-};
+use synod_cluster::metadata::{MetadataImage, PartitionImage, ReplicaChange, TopicId};
 use synod_cluster::state_log::Now;
 use synod_log::key::PartitionKey;
 use synod_paxos::{Message, NodeId};
@@ -173,18 +171,12 @@ impl Transfer {
 
 impl Shard {
     /// Starts or stops copying, depending on whether the metadata lists this replica as adding.
-    pub(super) fn follow_copying(
-        &mut self,
-        key: PartitionKey,
-        image: &MetadataImage,
-        entry: &PartitionImage,
-    ) {
+    pub(super) fn follow_copying(&mut self, key: PartitionKey, entry: &PartitionImage) {
         let (me, copies) = (self.place.broker, &mut self.copier.copies);
         let Some(partition) = self.partitions.activate(&key) else { return };
         // The absent one of two replicas catches up unthrottled, like any returning follower.
         let is_new = matches!(entry.change.as_deref(), Some(ReplicaChange::Copying(_)))
-            && !entry.origin().contains(&me)
-            && image.has_level(GROWTH_LEVEL);
+            && !entry.origin().contains(&me);
         let place = (!partition.view().config().is_internal, key);
         if is_new != copies.contains_key(&place) {
             partition.set_copying(is_new);

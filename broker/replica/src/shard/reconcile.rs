@@ -276,7 +276,7 @@ impl Shard {
             self.attachments.follow(open.view());
             open.set_marks(marks(entry));
             self.assign_leader(key, entry)?;
-            self.follow_copying(key, &image, entry);
+            self.follow_copying(key, entry);
         } else if is_hosted && self.reconciler.may_open(key) {
             self.open(key, topic, entry);
         } else if !self.reconciler.may_open(key) && !self.reconciler.keeps(key, entry, me) {
@@ -319,7 +319,7 @@ impl Shard {
             let partition = image.partition(TopicId::of(key), key.partition);
             if let Some(partition) = partition.filter(|it| hosts(it, self.place.broker)) {
                 self.assign_leader(key, partition)?;
-                self.follow_copying(key, &image, partition);
+                self.follow_copying(key, partition);
             }
         }
         Ok(())

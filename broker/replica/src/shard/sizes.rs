@@ -6,8 +6,7 @@ use std::collections::BTreeMap;
 
 use synod_cluster::controller::Ask;
 use synod_cluster::limits::LEADERSHIP_REQUEST_PARTITIONS;
-use synod_cluster::metadata::record::TRAFFIC_LEVEL;
-use synod_cluster::metadata::{GROWTH_LEVEL, TopicId};
+use synod_cluster::metadata::TopicId;
 use synod_cluster::state_log::Now;
 use synod_log::key::PartitionKey;
 
@@ -45,7 +44,7 @@ impl Shard {
         let mut busy = Vec::from_iter(busy.map(|(key, it)| (TopicId::of(key), key.partition, it)));
         busy.sort_unstable_by_key(|it| Reverse(it.2));
         busy.truncate(LEADERSHIP_REQUEST_PARTITIONS);
-        let is_useful = image.brokers().len() > 1 && image.has_level(TRAFFIC_LEVEL);
+        let is_useful = image.brokers().len() > 1;
         if is_useful && !busy.is_empty() && sizes.traffic_report.is_free() {
             self.outputs.requests.push(sizes.traffic_report.request(Ask::NoteTraffic(busy)));
         }
@@ -53,7 +52,7 @@ impl Shard {
 
     pub(super) fn tell_sizes(&mut self, now: Now) {
         let (image, sizes) = (self.reconciler.image(), &mut self.sizes);
-        if !image.has_level(GROWTH_LEVEL) || !sizes.telling.is_free() {
+        if !sizes.telling.is_free() {
             return;
         }
         let when = (image.controller_round(), now.mono_ms / REPEAT_MS);

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use synod_cluster::metadata::record::WAL_OVERLAP_LEVEL;
 use synod_log::jobs::{SyncDone, SyncJob};
 use synod_log::key::PartitionKey;
 
@@ -73,7 +72,7 @@ impl Shard {
     fn start_wal_round(&mut self) {
         let Shard { wal, partitions, outputs, .. } = self;
         let is_slow = self.syncs.bottleneck == Bottleneck::Latency;
-        if is_slow && self.reconciler.image().has_level(WAL_OVERLAP_LEVEL) {
+        if is_slow {
             wal.allow_overlap();
         }
         let overlaps = is_slow && wal.can_overlap();

@@ -65,9 +65,7 @@ pub(super) async fn with_shards<T>(
     };
     let broker = Arc::new(Broker::new(parts));
     let context = Context::new(broker, None, address(19092), address(50_000));
-    // From before versions were written down, so that older brokers may register.
-    let control =
-        Arc::new(ControllerContext { level: 0, ..ControllerContext::new(&config).unwrap() });
+    let control = Arc::new(ControllerContext::new(&config).unwrap());
     let client = async {
         form_cluster(&controller, incarnation).await;
         test(&context).await

@@ -1,6 +1,6 @@
 //! ApiVersions (18): the APIs and versions that this broker supports.
 
-use synod_cluster::metadata::{LEVEL, MetadataImage, QUEUE_LEVEL, TRANSACTION_LEVEL};
+use synod_cluster::metadata::{LEVEL, MetadataImage};
 use synod_wire::messages::api_versions::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };
@@ -24,15 +24,8 @@ const ZERO_FROM: i16 = 4;
 const TRANSACTION_VERSION: Str = Str::from_static("transaction.version");
 const NEWEST_TRANSACTION_VERSION: i16 = 2;
 
-/// The features that come with [`QUEUE_LEVEL`]: the consumer protocol, and share groups with dead
-/// letters.
+/// The consumer protocol, and share groups with dead letters.
 const QUEUE_FEATURES: [(&str, i16); 2] = [("group.version", 1), ("share.version", 2)];
-
-/// Whether an API came with [`QUEUE_LEVEL`]. ConsumerGroupHeartbeat (68) is listed before that, and
-/// answers with an error: librdkafka would wait forever for a broker that lists it.
-pub(super) fn needs_queue_level(key: i16) -> bool {
-    matches!(key, 69 | 76..=79 | 90..=92)
-}
 
 pub(super) async fn handle(
     context: &Context,
@@ -71,7 +64,7 @@ pub(super) async fn handle(
     let is_known = |it: &SupportedFeatureKey| it.min_version > 0 || header.api_version >= ZERO_FROM;
     let image = context.image();
     ApiVersionsResponse {
-        api_keys: api_keys(image.has_level(QUEUE_LEVEL)),
+        api_keys: api_keys(),
         supported_features: supported.into_iter().chain(of_queues).filter(is_known).collect(),
         // Clients believe the answer with the highest number.
         finalized_features_epoch: i64::try_from(image.end()).unwrap_or(i64::MAX),
@@ -82,36 +75,31 @@ pub(super) async fn handle(
 
 /// The features that are in force.
 pub(super) fn finalized(image: &MetadataImage) -> Vec<FinalizedFeatureKey> {
-    // Each broker has to understand those clients, whichever they come to.
-    let transactions =
-        if image.has_level(TRANSACTION_LEVEL) { NEWEST_TRANSACTION_VERSION } else { 0 };
     let all = [
         (Str::from_static(VERSION_FEATURE), image.version().cast_signed()),
-        (TRANSACTION_VERSION, transactions),
+        (TRANSACTION_VERSION, NEWEST_TRANSACTION_VERSION),
     ];
     let key = |(name, level)| FinalizedFeatureKey {
         name,
         max_version_level: level,
         min_version_level: level,
     };
-    let of_queues = QUEUE_FEATURES.into_iter().filter(|_| image.has_level(QUEUE_LEVEL));
-    let of_queues = of_queues.map(|(name, level)| (Str::from_static(name), level));
-    all.into_iter().chain(of_queues).filter(|(_, level)| *level > 0).map(key).collect()
+    let of_queues = QUEUE_FEATURES.map(|(name, level)| (Str::from_static(name), level));
+    all.into_iter().chain(of_queues).map(key).collect()
 }
 
 /// The answer to a version that is not known, in the form of version 0, which every client reads.
-pub(super) fn refuse_version(context: &Context, correlation_id: i32) -> Result<Frame, EncodeError> {
+pub(super) fn refuse_version(correlation_id: i32) -> Result<Frame, EncodeError> {
     let response = ApiVersionsResponse {
         error_code: ErrorCode::UNSUPPORTED_VERSION,
-        api_keys: api_keys(context.image().has_level(QUEUE_LEVEL)),
+        api_keys: api_keys(),
         ..Default::default()
     };
     encode_response(correlation_id, 0, &response)
 }
 
-fn api_keys(has_queues: bool) -> Vec<ApiVersion> {
-    let is_listed =
-        |key| key != OperateClusterRequest::KEY.0 && (has_queues || !needs_queue_level(key));
+fn api_keys() -> Vec<ApiVersion> {
+    let is_listed = |key| key != OperateClusterRequest::KEY.0;
     let produce = std::iter::once((produce::KEY, produce::ADVERTISED));
     let all =
         produce.chain(served().filter(|(key, _)| is_listed(*key))).map(|(api_key, versions)| {
@@ -145,7 +133,7 @@ mod tests {
 
     #[test]
     fn every_api_is_listed_once() {
-        let keys: Vec<i16> = api_keys(true).iter().map(|api| api.api_key).collect();
+        let keys: Vec<i16> = api_keys().iter().map(|api| api.api_key).collect();
         let unique: std::collections::BTreeSet<i16> = keys.iter().copied().collect();
         assert_eq!(keys.len(), unique.len());
         for key in [0, 1, 2, 3, 18, 19, 20, 21, 22, 23, 32, 33, 35, 37, 44, 46, 60] {

@@ -41,7 +41,6 @@ use groups::{
 };
 use records::{delete_records, fetch, list_offsets, offset_for_leader_epoch, produce, share};
 use security::{acls, quotas, sasl, users};
-use synod_cluster::metadata::QUEUE_LEVEL;
 use synod_wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsResponse};
 use synod_wire::messages::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
 use synod_wire::security::{Operation, ResourceType};
@@ -168,9 +167,6 @@ pub(crate) async fn start(context: &Context, frame: InboundFrame) -> Result<Pend
     let key = header.api_key;
     let context = context.of_request(&header, rights(header.key()));
     let call = Call { context: context.clone(), header };
-    if api_versions::needs_queue_level(key) && !context.image().has_level(QUEUE_LEVEL) {
-        return Err(ApiError::UnknownApi(ApiKey(key)));
-    }
     let mut pending = if key == produce::KEY {
         context.timed(pin!(produce::start(call, reader, share))).await?
     } else if key == ApiKey::OPERATE_CLUSTER.0 && size > operations::SHORT_SIZE {
@@ -372,6 +368,6 @@ fn refuse_version(call: &Call, served: RangeInclusive<i16>) -> Result<Pending, A
     }
     let metrics = call.context.broker().metrics();
     metrics.error(api_key, ErrorCode::UNSUPPORTED_VERSION.code());
-    let frame = api_versions::refuse_version(&call.context, correlation_id)?;
+    let frame = api_versions::refuse_version(correlation_id)?;
     Ok(std::future::ready(Ok(Answer::Frame(frame))).boxed_local())
 }

@@ -7,7 +7,7 @@ use futures_util::FutureExt;
 use futures_util::future::try_join_all;
 use synod_cluster::kafka_config::ShareSettings;
 use synod_cluster::metadata::queue::QueueImage;
-use synod_cluster::metadata::{DEFINITION_LEVEL, MetadataImage, TopicImage};
+use synod_cluster::metadata::{MetadataImage, TopicImage};
 use synod_queues::queues::FindTime;
 use synod_wire::jobs::{JobError, JobFuture, Purged, Queue};
 use synod_wire::queues::QueueChange;
@@ -89,11 +89,6 @@ impl Session {
         });
         all.sort_by(|a, b| a.name.cmp(&b.name));
         all
-    }
-
-    /// Whether the cluster version allows `share.record.min.age.ms` and `retention.finished.ms`.
-    pub fn has_current_version(&self) -> bool {
-        self.context.image().has_level(DEFINITION_LEVEL)
     }
 
     /// Counts the jobs by their stored state, so it needs no worker.

@@ -11,7 +11,7 @@ use futures_util::{StreamExt, stream};
 use synod_cluster::controller::queues::QueueRequest;
 use synod_cluster::kafka_config::group_config_table::MAX_AGE;
 use synod_cluster::metadata::queue::QueueImage;
-use synod_cluster::metadata::{DEFINITION_LEVEL, MetadataImage, TopicId, TopicImage};
+use synod_cluster::metadata::{MetadataImage, TopicId, TopicImage};
 use synod_cluster::text::shown;
 use synod_groups::groups::OFFSETS_TOPIC;
 use synod_groups::groups::partition_state::{ReadPositions, ReadTopics, Readers};
@@ -68,9 +68,6 @@ pub(super) async fn run(broker: &Broker) {
         sleep(PASS_INTERVAL).await;
         broker.recent_workers().forget_idle();
         let image = broker.image();
-        if !image.has_level(DEFINITION_LEVEL) {
-            continue;
-        }
         if work.image_end != image.end() {
             let searched = image.clone();
             work = listing::build(image.partition_count(), move || Work::of(&searched)).await;

@@ -51,7 +51,7 @@ impl Session {
             let is_used = image
                 .queues_using(&topic.name)
                 .any(|user| user.dead_letter_topics().any(|name| **name == *topic.name));
-            if !is_used && self.has_current_version() {
+            if !is_used {
                 return Err(JobError::Invalid(
                     "The source must be the dead-letter queue of a queue.".into(),
                 ));

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use synod_cluster::limits::DECOMPRESSED_SIZE;
-use synod_cluster::metadata::SQS_LEVEL;
 use synod_cluster::security::QuotaKey;
 use synod_log::key::PartitionKey;
 use synod_queues::queues::{Acquired, Change, ReceiptKey, Receive, ReceiveRuns, Receiver, Update};
@@ -96,7 +95,7 @@ impl Session {
         };
         let broker = &self.shared.broker;
         let judge = |response: Result<Acquired, _>| response.map_err(of_queue_error);
-        let acquired = if options.takes_runs && broker.image().has_level(SQS_LEVEL) {
+        let acquired = if options.takes_runs {
             repeat(broker, key, || ReceiveRuns(call()), judge).await?
         } else {
             repeat(broker, key, call, judge).await?
@@ -124,7 +123,7 @@ impl Session {
             {
                 let (places, outcomes) = by_partition.entry(partition).or_default();
                 places.push(place);
-                outcomes.push((receipt, self.supported(outcome)));
+                outcomes.push((receipt, outcome));
             }
         }
         let settle = async |(partition, (places, outcomes)): (u32, (Vec<usize>, _))| {
@@ -138,16 +137,6 @@ impl Session {
             }
         }
         Ok(results)
-    }
-
-    /// The nearest outcome that all brokers know.
-    fn supported(&self, outcome: Outcome) -> Outcome {
-        match outcome {
-            _ if self.context.image().has_level(SQS_LEVEL) => outcome,
-            Outcome::Delete => Outcome::Accept,
-            Outcome::Unused => Outcome::Release { delay_ms: Some(0), error: None },
-            _ => outcome,
-        }
     }
 }
 

@@ -18,7 +18,6 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use synod_cluster::metadata::AdminErrorKind;
-use synod_cluster::metadata::record::GROWTH_LEVEL;
 use synod_etcd::Error;
 use synod_kv::{Answer, Ask, KV_TOPIC};
 use tokio::net::TcpListener;
@@ -104,18 +103,9 @@ impl Port {
 async fn create_log(broker: Arc<Broker>) {
     let address = broker.kafka_address();
     let context = Context::new(broker, None, address, address);
-    // An older release would neither serve the log nor keep Kafka's clients out of it.
-    let is_known = || context.image().has_level(GROWTH_LEVEL);
-    if !is_known() {
-        tracing::warn!(
-            "the KV store is unavailable until all brokers are upgraded and the cluster version is \
-             raised; see synod cluster upgrade"
-        );
-    }
     let mut logged = None;
     while context.image().topic(KV_TOPIC).is_none() {
-        if is_known()
-            && let Err(error) = create(&context, KV_TOPIC).await
+        if let Err(error) = create(&context, KV_TOPIC).await
             && logged.replace(error.kind) != Some(error.kind)
         {
             use AdminErrorKind::{Busy, InvalidReplicationFactor, NotController, OutcomeUnknown};

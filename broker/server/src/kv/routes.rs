@@ -6,7 +6,6 @@ use std::time::Instant;
 use futures_util::stream::{FuturesOrdered, StreamExt};
 use hyper::Request;
 use hyper::body::Incoming;
-use synod_cluster::metadata::record::RECOVERY_LEVEL;
 use synod_etcd::messages::{
     AlarmAction, AlarmRequest, AlarmType, Done, Empty, LeaseGrantRequest, LeaseKeepAliveRequest,
     LeaseResponse, RestoreRequest, RestoreResponse, RestoreStep,
@@ -164,12 +163,9 @@ async fn call_here(
     }
 }
 
-/// Passes one step of a restore to the leader, if every broker can replay its records.
+/// Passes one step of a restore to the leader.
 async fn restore(port: &Port, request: RestoreRequest) -> Result<RestoreResponse, Error> {
     let image = port.broker.image();
-    if !image.has_level(RECOVERY_LEVEL) {
-        return Err(Error::RESTORE_NEEDS_UPGRADE);
-    }
     let topics = image.topics().take_while(|_| matches!(request.step, RestoreStep::Inspect(_)));
     let locks = topics.filter_map(|topic| port.broker.topic_config(&image, topic).fence_lock);
     let fenced_locks = locks.map(|name| name.to_string().into()).collect();

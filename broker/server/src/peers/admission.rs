@@ -26,7 +26,7 @@ struct Admission(Result<([u8; 16], String), String>);
 
 impl Admission {
     fn encode(&self) -> io::Result<Bytes> {
-        encode_head(Kind::Admission, true, 0, |head| postcard::to_extend(self, head))
+        encode_head(Kind::Admission, 0, |head| postcard::to_extend(self, head))
             .map_err(io::Error::other)
     }
 }

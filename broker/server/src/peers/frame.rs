@@ -21,8 +21,8 @@ use tokio_util::codec::Decoder;
 
 use crate::limits::{HELLO_FRAME_SIZE, PEER_HEADER_SIZE, PEER_PAYLOAD_SIZE};
 
-/// The versions of the protocol that this build reads: its own and the one before. A frame has the
-/// oldest that knows all that is in it, and nothing new is sent before `synod.version` is raised.
+/// The version of the protocol that this build writes. It also reads the one before, which release
+/// 0.4 uses for most frames.
 pub(super) const VERSION: u8 = 6;
 pub(super) const OLDEST_VERSION: u8 = 5;
 
@@ -195,7 +195,6 @@ impl Decoder for FrameDecoder {
 /// The part of a frame before its payload. `header` writes itself behind the prefix.
 pub(super) fn encode_head(
     kind: Kind,
-    is_new: bool,
     payload_size: usize,
     header: impl FnOnce(Vec<u8>) -> Result<Vec<u8>, postcard::Error>,
 ) -> Result<Bytes, EncodeError> {
@@ -210,7 +209,7 @@ pub(super) fn encode_head(
     let mut prefix = &mut head[..PREFIX_SIZE];
     prefix.put_u32(length);
     prefix.put_u32(0);
-    prefix.put_u8(if is_new { VERSION } else { OLDEST_VERSION });
+    prefix.put_u8(VERSION);
     prefix.put_u8(kind as u8);
     prefix.put_u32(header_size as u32);
     let (prefix, header) = head.split_at(PREFIX_SIZE);
@@ -246,7 +245,7 @@ mod tests {
     use super::*;
 
     fn frame(header: &[u8], payload: &[u8]) -> Vec<u8> {
-        let head = encode_head(Kind::Messages, false, payload.len(), |mut head| {
+        let head = encode_head(Kind::Messages, payload.len(), |mut head| {
             head.extend_from_slice(header);
             Ok(head)
         });
@@ -351,8 +350,8 @@ mod tests {
             head.resize(PREFIX_SIZE + PEER_HEADER_SIZE + 1, 0);
             Ok(head)
         };
-        assert_eq!(encode_head(Kind::Messages, false, 0, oversized), Err(EncodeError::TooLarge));
-        let found = encode_head(Kind::Messages, false, PEER_PAYLOAD_SIZE + 1, Ok);
+        assert_eq!(encode_head(Kind::Messages, 0, oversized), Err(EncodeError::TooLarge));
+        let found = encode_head(Kind::Messages, PEER_PAYLOAD_SIZE + 1, Ok);
         assert_eq!(found, Err(EncodeError::TooLarge));
     }
 

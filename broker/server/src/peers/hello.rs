@@ -373,9 +373,7 @@ impl Introduction {
 
 impl Hello {
     pub(super) fn encode(&self) -> Result<Bytes, EncodeError> {
-        encode_head(Kind::Hello, matches!(self.channel, Channel::Join { .. }), 0, |head| {
-            postcard::to_extend(self, head)
-        })
+        encode_head(Kind::Hello, 0, |head| postcard::to_extend(self, head))
     }
 
     pub(super) fn decode(frame: &Frame) -> Result<Hello, FrameError> {
@@ -385,8 +383,7 @@ impl Hello {
 
 impl HelloReply {
     pub(super) fn encode(&self) -> Result<Bytes, EncodeError> {
-        let is_new = self.outcome == Err(Refusal::Mismatch(Mismatch::Released));
-        encode_head(Kind::Reply, is_new, 0, |head| postcard::to_extend(self, head))
+        encode_head(Kind::Reply, 0, |head| postcard::to_extend(self, head))
     }
 
     pub(super) fn decode(frame: &Frame) -> Result<HelloReply, FrameError> {

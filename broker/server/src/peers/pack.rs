@@ -90,13 +90,13 @@ pub(super) fn pack(
     if messages.len() > 1 && !fits(size) {
         return pack_halves(sequence, messages, packed);
     }
-    let (count, is_new) = (messages.len(), messages.iter().any(ControlMessage::is_of_growth));
+    let count = messages.len();
     let mut segments = Vec::with_capacity(1 + count);
     segments.push(Bytes::new());
     let messages: Vec<Envelope> =
         messages.into_iter().map(|message| Envelope::take(message, &mut segments)).collect();
     let mut header = Header { session: sequence.session, number: sequence.next, messages };
-    let head = encode_head(Kind::Messages, is_new, size, |mut head| {
+    let head = encode_head(Kind::Messages, size, |mut head| {
         head.reserve(count * USUAL_ENVELOPE_SIZE);
         postcard::to_extend(&header, head)
     });

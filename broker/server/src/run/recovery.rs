@@ -7,7 +7,7 @@ use std::sync::Arc;
 use synod_cluster::config::{Config, HostPort};
 use synod_cluster::controller::losses;
 use synod_cluster::metadata::record::Listener;
-use synod_cluster::metadata::{BrokerId, GROWTH_LEVEL, Membership, MetadataImage};
+use synod_cluster::metadata::{BrokerId, Membership, MetadataImage};
 use synod_log::identity::DirectoryId;
 use synod_log::key::PartitionKey;
 use synod_log::{DataDir, Log, LogConfig, OsStorage};
@@ -54,9 +54,6 @@ impl Recovery {
         let (storage, _) = open_storage(&config, claimed, &Arc::new(Metrics::new()))?;
         let (log, round) = open_log(&storage, METADATA_KEY)?;
         let mut image = replay_all(&log)?;
-        if !image.has_level(GROWTH_LEVEL) {
-            return Err("the cluster version is too old for this recovery".into());
-        }
         let founders = founders.into_iter().flat_map(|it| it.members);
         let founders = Membership::of(
             founders.map(|it| (it.node_id, it.directory.to_string(), address(&image, it.node_id))),

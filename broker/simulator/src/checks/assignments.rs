@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use synod_cluster::metadata::record::PIN_LEVEL;
+use synod_cluster::metadata::BASE_LEVEL;
 use synod_cluster::metadata::{BrokerId, MetadataImage, MetadataRecord, TopicId};
 use synod_log::key::PartitionKey;
 
@@ -29,7 +29,9 @@ impl Chosen {
         let leaving = image.brokers().filter(|broker| broker.lost || image.is_drained(broker.id));
         self.impaired.extend(leaving.map(|broker| broker.id.number()));
         match record {
-            MetadataRecord::LeadersPinned { topic, partitions } if image.version() >= PIN_LEVEL => {
+            MetadataRecord::LeadersPinned { topic, partitions }
+                if image.version() >= BASE_LEVEL =>
+            {
                 for index in partitions.clone() {
                     let Some(known) = image.partition(*topic, index) else { continue };
                     self.replicas.insert(topic.partition(index), known.target().to_vec());

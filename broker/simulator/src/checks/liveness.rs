@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use synod_cluster::controller::FIRST_ROUND;
-use synod_cluster::metadata::GROWTH_LEVEL;
 use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 use synod_replica::metadata_quorum::METADATA_KEY;
@@ -182,9 +181,7 @@ impl World {
         let assignments = self.controller.assignments();
         let mut all: Vec<_> = assignments.map(|(key, a)| (key, a.voters.clone())).collect();
         if !self.options.workload.is_scripted() {
-            let may_join = self.controller.image().has_level(GROWTH_LEVEL);
-            let count = if may_join { self.machines.len() } else { self.options.founder_count };
-            all.push((METADATA_KEY, (0..count).map(node).collect()));
+            all.push((METADATA_KEY, (0..self.machines.len()).map(node).collect()));
         }
         all
     }

@@ -59,16 +59,6 @@ impl ExpectedState {
             }
             for (offset, record) in (base..).zip(&records) {
                 let record = MetadataImage::decode(record).map_err(failed)?;
-                self.check_version(
-                    matches!(
-                        record,
-                        MetadataRecord::MembershipChanged { .. }
-                            | MetadataRecord::TopicSoftDeleted { .. }
-                            | MetadataRecord::RoundsRetired { .. }
-                            | MetadataRecord::ReplicasChanged { absent: Some(_), .. }
-                    ),
-                    &record,
-                )?;
                 self.count_inherited_rounds(&record);
                 let before = self.hosts_of(&record);
                 StateMachine::apply(&mut self.newest, offset, &record).map_err(failed)?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use synod_cluster::controller::request::Operate;
 use synod_cluster::controller::{Ask, ControllerRequest};
-use synod_cluster::metadata::{BrokerId, GROWTH_LEVEL, LEVEL};
+use synod_cluster::metadata::{BASE_LEVEL, BrokerId, LEVEL};
 use synod_log::MemoryStorage;
 use synod_wire::messages::operate_cluster::ClusterOperation as Operation;
 
@@ -109,8 +109,7 @@ impl World {
             && !self.admin.is_upgrading
             && broker < self.options.founder_count;
         let is_old = may_be_old && (!self.controller.has_brokers() || self.random.chance(40));
-        // The last version that lacks metadata records and messages which the simulator uses.
-        if is_old { GROWTH_LEVEL - 1 } else { LEVEL }
+        if is_old { BASE_LEVEL } else { LEVEL }
     }
 
     fn exchange_disk(&mut self, broker: usize) {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use synod_cluster::controller::Ask;
 use synod_cluster::controller::request::TopicRef;
-use synod_cluster::metadata::{QUEUE_LEVEL, TopicId};
+use synod_cluster::metadata::TopicId;
 use synod_log::key::PartitionKey;
 use synod_log::random::Random;
 use synod_replica::partition::PartitionView;
@@ -89,9 +89,6 @@ impl World {
     /// The next request that creates or deletes a topic.
     pub(crate) fn set_up_schedules(&mut self) -> Option<Ask> {
         let (replicas, scheduled) = (self.options.replica_count, &mut self.scheduled);
-        if !self.controller.image().has_level(QUEUE_LEVEL) {
-            return None;
-        }
         if !self.controller.has_topic(SOURCE_TOPIC) {
             let topic = (SOURCE_KEY.topic, SOURCE_TOPIC, 1, replicas);
             return Some(create_with(topic, &[(TARGET, TARGET_TOPIC)]));

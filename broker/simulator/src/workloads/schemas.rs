@@ -10,7 +10,6 @@ use std::task::{Context, Poll, Wake, Waker};
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use serde_json::{Value, json};
-use synod_cluster::metadata::SCHEMA_LEVEL;
 use synod_cluster::reply::Reply;
 use synod_log::key::PartitionKey;
 use synod_log::random::Random;
@@ -168,7 +167,7 @@ impl World {
     /// A broker opens its ports only when it has the metadata.
     fn begin_request(&mut self, broker: usize, action: Action) {
         let Some(process) = &self.machines[broker].process else { return };
-        if !process.calls.image().has_level(SCHEMA_LEVEL) {
+        if process.calls.image().cluster_id().is_none() {
             return;
         }
         let client = Client::new(process.calls.clone(), process.outbox.registry.clone());

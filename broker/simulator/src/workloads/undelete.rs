@@ -6,8 +6,7 @@ use std::sync::Arc;
 use synod_cluster::controller::Ask;
 use synod_cluster::controller::queues::{QueueDeletion, QueueRequest};
 use synod_cluster::controller::request::TopicRef;
-use synod_cluster::metadata::record::UNDELETE_LEVEL;
-use synod_cluster::metadata::{DEFINITION_LEVEL, TopicImage, is_internal};
+use synod_cluster::metadata::{TopicImage, is_internal};
 use synod_wire::queues::DeletionScope;
 
 use crate::agenda::{MS, SECOND};
@@ -29,7 +28,7 @@ impl World {
     pub(crate) fn next_deletion(&mut self) -> Option<Ask> {
         let image = self.controller.image().clone();
         let is_due = self.now >= self.admin.undelete_due && self.now < self.options.horizon;
-        if !self.options.workload.undeletes || !is_due || !image.has_level(UNDELETE_LEVEL) {
+        if !self.options.workload.undeletes || !is_due {
             return None;
         }
         self.admin.undelete_due = self.now + self.random.range(50 * MS, SECOND);
@@ -48,8 +47,7 @@ impl World {
 
     /// Migrates a queue, deletes it as DeleteGroups does, or restores it. It keeps its configs.
     fn next_queue_change(&mut self) -> Option<Ask> {
-        let image =
-            Some(self.controller.image().clone()).filter(|it| it.has_level(DEFINITION_LEVEL))?;
+        let image = self.controller.image().clone();
         let groups = Vec::from_iter(image.configured_groups());
         let name = (!groups.is_empty()).then(|| self.random.pick(&groups))?.to_string();
         let topic = if name == MESSAGES { MESSAGES } else { JOBS_TOPIC };

@@ -84,8 +84,6 @@ errors! {
     RESTORE_SUPERSEDED = FailedPrecondition "synod: another restore has begun meanwhile";
     SNAPSHOT_TOO_LARGE = ResourceExhausted "synod: the snapshot does not fit: raise kv.store_size";
     INVALID_SNAPSHOT = InvalidArgument "synod: the snapshot's contents are inconsistent";
-    RESTORE_NEEDS_UPGRADE = FailedPrecondition
-        "synod: a restore needs cluster version 6: run synod cluster upgrade";
 }
 
 impl Error {

@@ -11,7 +11,7 @@ use crate::wal::round::WalRound;
 use crate::write_policy::{BLOCK_SIZE, MOST_SYNCS, Redundancy};
 
 impl Wal {
-    /// Changes to the file format for overlapping rounds, which release 0.2.0 cannot read.
+    /// Changes to the file format for overlapping rounds.
     pub fn allow_overlap(&mut self) {
         // Otherwise a frame could find the disk full, and leave a gap before a later one.
         self.may_overlap = self.may_overlap

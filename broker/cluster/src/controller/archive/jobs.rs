@@ -16,7 +16,7 @@ use crate::metadata::image::ConfigMap;
 use crate::metadata::record::ConfigScope;
 use crate::metadata::replication_factor::growth;
 use crate::metadata::{
-    AdminError, CLAIMS_LEVEL, MetadataImage, MetadataRecord, TopicId, TopicImage, is_internal,
+    AdminError, MetadataImage, MetadataRecord, TopicId, TopicImage, is_internal,
 };
 
 /// All backups are in one record of a metadata snapshot.
@@ -85,7 +85,7 @@ pub(super) fn begin(image: &MetadataImage, task: &Task, context: &ControllerCont
     }
     let (id, started_ms) = (image.end(), context.now.wall_ms);
     let status = JobStatus { id, title: task.title(), started_ms, ..JobStatus::default() };
-    let is_yielding = must_yield(image, &status, context);
+    let is_yielding = must_yield(&status, context);
     Ok(vec![changed(image, |state| {
         state.job = Some(Job { task: task.clone(), status, holds_compaction: false, is_yielding });
         state.origin = origin;
@@ -96,8 +96,8 @@ pub(super) fn begin(image: &MetadataImage, task: &Task, context: &ControllerCont
 }
 
 /// The service comes first: a backup must not fill the disks by holding back deletions.
-fn must_yield(image: &MetadataImage, status: &JobStatus, context: &ControllerContext) -> bool {
-    image.has_level(CLAIMS_LEVEL) && (status.problem.is_some() || context.disks.has_low_disk())
+fn must_yield(status: &JobStatus, context: &ControllerContext) -> bool {
+    status.problem.is_some() || context.disks.has_low_disk()
 }
 
 fn check_backup_name(image: &MetadataImage, name: &str) -> Result<(), AdminError> {
@@ -139,7 +139,7 @@ pub(super) fn step(
     Ok(match step {
         JobStep::Report(status) if status.state != JobState::Running => end(image, status.clone()),
         JobStep::Report(status) => {
-            let is_yielding = must_yield(image, status, context);
+            let is_yielding = must_yield(status, context);
             let next = Job { status: status.clone(), is_yielding, ..job.clone() };
             if next == job { Vec::new() } else { set(next) }
         }

@@ -17,8 +17,7 @@ use crate::metadata::archive::{
     ArchiveChange, ArchiveState, Archived, CleanupState, ObjectRef, Task,
 };
 use crate::metadata::{
-    ARCHIVE_LEVEL, AdminError, AdminErrorKind, CLAIMS_LEVEL, DEFAULTS_LEVEL, MetadataImage,
-    MetadataRecord, TopicId,
+    AdminError, AdminErrorKind, DEFAULTS_LEVEL, MetadataImage, MetadataRecord, TopicId,
 };
 use crate::planted::{PlantedBug, is_planted};
 
@@ -62,35 +61,15 @@ pub enum ArchiveRequest {
     Fence(FenceChange),
 }
 
-impl ArchiveRequest {
-    /// The cluster version that it needs.
-    fn level(&self) -> u16 {
-        match self {
-            Self::AdoptClaims(..)
-            | Self::NumberClaims(_)
-            | Self::SetCleanup { .. }
-            | Self::SetVerified { .. }
-            | Self::ResumeRetention => CLAIMS_LEVEL,
-            Self::Begin(task)
-                if matches!(**task, Task::RestoreTopic { skips_corrupt: true, .. }) =>
-            {
-                CLAIMS_LEVEL
-            }
-            Self::Fence(_) => DEFAULTS_LEVEL,
-            _ => ARCHIVE_LEVEL,
-        }
-    }
-}
-
 pub(super) fn handle(
     image: &MetadataImage,
     request: &ArchiveRequest,
     context: &ControllerContext,
 ) -> Records {
-    let level = request.level();
-    if !image.has_level(level) {
+    if matches!(request, ArchiveRequest::Fence(_)) && !image.has_level(DEFAULTS_LEVEL) {
         return Err(rejected(format!(
-            "This use of the object store needs cluster version {level}; run `synod cluster upgrade`."
+            "Fencing the object store needs cluster version {DEFAULTS_LEVEL}; run `synod cluster \
+             upgrade`."
         )));
     }
     let mut draft = Draft::new(image);
@@ -213,9 +192,7 @@ fn set_verified(image: &MetadataImage, id: u64, is_intact: bool) -> Option<Metad
 /// Tiered partitions check their objects now, and the next backup uploads all others again.
 fn distrust_objects(image: &MetadataImage, state: &mut ArchiveState) {
     state.generation += 1;
-    if image.has_level(CLAIMS_LEVEL) {
-        state.repair_id = image.end();
-    }
+    state.repair_id = image.end();
 }
 
 fn changed(image: &MetadataImage, change: impl FnOnce(&mut ArchiveState)) -> MetadataRecord {

@@ -3,7 +3,7 @@
 use crate::controller::ControllerContext;
 use crate::kafka_config::topic_config_table::topic_key;
 use crate::metadata::image::ConfigMap;
-use crate::metadata::{ARCHIVE_LEVEL, AdminError, AdminErrorKind, MetadataImage, is_internal};
+use crate::metadata::{AdminError, AdminErrorKind, MetadataImage, is_internal};
 
 const ENABLE: &str = "remote.storage.enable";
 
@@ -32,11 +32,6 @@ pub(in crate::controller) fn check_tiering(
             ),
             false => Ok(()),
         };
-    }
-    if !image.has_level(ARCHIVE_LEVEL) {
-        return invalid(&format!(
-            "it needs cluster version {ARCHIVE_LEVEL}; run `synod cluster upgrade`"
-        ));
     }
     if !context.has_object_store && !was_enabled {
         return invalid("set object_store.url on all brokers first");

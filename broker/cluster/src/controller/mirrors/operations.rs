@@ -7,7 +7,7 @@ use crate::controller::create_topics::validate_topic_name;
 use crate::controller::deletion_protection::check_deletable;
 use crate::controller::operations::refused;
 use crate::metadata::mirror::{Mirror, MirrorChange, PRODUCER_ID_RANGE};
-use crate::metadata::{AdminError, MIRROR_LEVEL, MetadataImage, MetadataRecord, TopicImage};
+use crate::metadata::{AdminError, MetadataImage, MetadataRecord, TopicImage};
 use crate::text::shown;
 
 /// Most mirrors of one cluster.
@@ -78,10 +78,6 @@ fn create(
     source_cluster_id: &str,
 ) -> Records {
     let own_id = image.cluster_id().map_or("", |it| it);
-    if !image.has_level(MIRROR_LEVEL) {
-        let message = format!("Mirrors need cluster version {MIRROR_LEVEL}");
-        return Err(refused(message + "; run `synod cluster upgrade`."));
-    }
     if validate_topic_name(name).is_err() {
         return Err(refused(
             "A mirror's name has 1 to 249 ASCII letters, digits, '.', '_' and '-'.",
@@ -145,7 +141,7 @@ fn delete(image: &MetadataImage, mirror: &Mirror, with_topics: bool) -> Records 
         )));
     }
     let deleted = topics.iter().map(|(topic, _)| MetadataRecord::TopicDeleted { topic: topic.id });
-    let retired = topics.iter().filter_map(|(topic, _)| image.retirement(topic));
+    let retired = topics.iter().filter_map(|(topic, _)| MetadataImage::retirement(topic));
     Ok(retired.chain(deleted).chain([MirrorChange::MirrorDeleted(mirror.id).into()]).collect())
 }
 

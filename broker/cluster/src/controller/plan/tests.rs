@@ -331,7 +331,7 @@ fn bursts_single_busy_partitions_and_pinned_leaders_cause_no_move() {
     for count in [4, 1, 1, 4, 0] {
         assert_eq!(cluster.run_window(&mut traffic, 0, &busy[..count]), 0);
     }
-    cluster.take(cluster.image.pinning(TOPIC, 0, 12).unwrap());
+    cluster.take(MetadataImage::pinning(TOPIC, 0, 12).unwrap());
     assert_eq!([0, 1].map(|it| cluster.run_window(&mut traffic, it, &busy)), [0, 0]);
     Vec::from_iter(cluster.image.unpinning()).into_iter().for_each(|it| cluster.take(it));
     assert_eq!(cluster.run_window(&mut traffic, 2, &busy), 2);
@@ -342,7 +342,7 @@ fn pinned_partitions_stay_through_a_rebalance_but_leave_a_drained_broker() {
     let mut cluster = Cluster::of(4, 0, 100);
     cluster.racks = 3;
     (1..=6).for_each(|id| cluster.add(id));
-    cluster.take(cluster.image.pinning(TOPIC, 0, 100).unwrap());
+    cluster.take(MetadataImage::pinning(TOPIC, 0, 100).unwrap());
     cluster.take(flag(ConfigScope::AllBrokers, REBALANCING, true));
     assert_eq!(plan(&cluster.image, &cluster.survey), []);
     cluster.settle(ConfigScope::Broker(BrokerId(1)), DRAINED);
@@ -352,7 +352,7 @@ fn pinned_partitions_stay_through_a_rebalance_but_leave_a_drained_broker() {
 #[test]
 fn low_disk_keeps_its_pinned_partitions_if_others_free_enough() {
     let mut cluster = Cluster::of(4, 0, 1000).with_free(&[10, 60, 60, 60]);
-    cluster.take(cluster.image.pinning(TOPIC, 0, 500).unwrap());
+    cluster.take(MetadataImage::pinning(TOPIC, 0, 500).unwrap());
     let moves = free_space(&cluster.image, &cluster.survey, &cluster.survey.disks.short());
     assert!(!moves.is_empty() && moves.iter().all(|planned| planned.key.partition >= 500));
 }

@@ -5,7 +5,7 @@
 //! | `change` | a queue's next definition, and the topics that it needs |
 //! | `deletion` | what is deleted with a queue, and how long it can be restored |
 //! | `moves` | the states of SQS's move tasks |
-//! | `plan` | how these decisions become records, or requests to an older controller |
+//! | `plan` | how these decisions become records |
 
 mod change;
 mod deletion;
@@ -22,12 +22,10 @@ use plan::Plan;
 use serde::{Deserialize, Serialize};
 use synod_wire::queues::{QueueChange, QueueDescription};
 
-use super::{Ask, ControllerContext};
+use super::ControllerContext;
 use crate::kafka_config::ConfigView;
 use crate::metadata::image::ConfigMap;
-use crate::metadata::{
-    AdminError, AdminErrorKind, DEFINITION_LEVEL, MetadataImage, MetadataRecord, TopicId,
-};
+use crate::metadata::{AdminError, AdminErrorKind, MetadataImage, MetadataRecord, TopicId};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -61,29 +59,9 @@ pub(super) fn handle(
     request: &QueueRequest,
     context: &ControllerContext,
 ) -> Result<Vec<MetadataRecord>, AdminError> {
-    if !image.has_level(DEFINITION_LEVEL) {
-        return Err(needs_upgrade());
-    }
     let records =
         plan(request, &context.configs(image), context.now.wall_ms)?.records(image, context)?;
     Ok(if request.is_dry_run() { Vec::new() } else { records })
-}
-
-/// The requests that have the same effect, though not atomically, in a cluster whose version has no
-/// records for queues.
-///
-/// # Errors
-/// The request is invalid, or needs a newer version.
-pub fn older_requests(
-    request: &QueueRequest,
-    view: &ConfigView<'_>,
-) -> Result<Vec<Ask>, AdminError> {
-    use QueueRequest::{AddDelays, Change, Delete};
-    if !matches!(request, Change { .. } | AddDelays { .. } | Delete(_)) {
-        return Err(needs_upgrade());
-    }
-    let plan = plan(request, view, 0)?;
-    Ok(if request.is_dry_run() { Vec::new() } else { plan.older_requests(view.image) })
 }
 
 /// Whether a request would succeed without any effect.
@@ -110,10 +88,6 @@ fn plan(request: &QueueRequest, view: &ConfigView<'_>, now_ms: i64) -> Result<Pl
         QueueRequest::Copy(source, configs) => change::copy(source, configs, view),
         QueueRequest::Move(name, request) => moves::change(name, request, view.image),
     }
-}
-
-fn needs_upgrade() -> AdminError {
-    invalid(format!("This needs cluster version {DEFINITION_LEVEL}; run `synod cluster upgrade`."))
 }
 
 fn no_queue(name: &str) -> AdminError {

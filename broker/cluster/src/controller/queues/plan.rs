@@ -7,7 +7,7 @@ use crate::controller::request::{
     ResourceChange, TopicRef,
 };
 use crate::controller::undelete::undelete_alone;
-use crate::controller::{Ask, ControllerContext, alter_configs, delete_topics};
+use crate::controller::{ControllerContext, alter_configs, delete_topics};
 use crate::metadata::image::ConfigMap;
 use crate::metadata::{AdminError, MetadataImage, MetadataRecord, TopicId};
 
@@ -53,34 +53,6 @@ impl Plan {
         }
         draft.add(self.queue)?;
         Ok(draft.finish(false))
-    }
-
-    /// The group's configs come last, so that a queue appears complete, and a deletion that has
-    /// failed can be repeated.
-    pub(super) fn older_requests(self, image: &MetadataImage) -> Vec<Ask> {
-        let alter = |resources| Ask::AlterConfigs(AlterConfigs { resources, validate_only: false });
-        let mut requests = Vec::new();
-        if !self.created.is_empty() {
-            requests.push(Ask::CreateTopics(CreateTopics {
-                topics: self.created,
-                validate_only: false,
-            }));
-        }
-        if !self.altered.is_empty() {
-            requests.push(alter(self.altered));
-        }
-        if !self.deleted.is_empty() {
-            requests.push(Ask::DeleteTopics(self.deleted));
-        }
-        for record in self.queue {
-            if let MetadataRecord::QueueChanged { name, queue, .. } = record {
-                let configs = queue.map(|it| it.group_configs()).unwrap_or_default();
-                let changes = differences(image.group_configs(&name), &configs);
-                let resource = ConfigResource::Group(name);
-                requests.push(alter(vec![ResourceChange { resource, replace: false, changes }]));
-            }
-        }
-        requests
     }
 }
 

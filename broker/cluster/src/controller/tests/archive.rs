@@ -6,12 +6,10 @@ use super::*;
 use crate::controller::archive::{ArchiveRequest, JobStep, handle};
 use crate::controller::disks::Disks;
 use crate::metadata::archive::{Backup, Catalog, Task};
-use crate::metadata::{ARCHIVE_LEVEL, CLAIMS_LEVEL};
 
 #[test]
 fn deleting_a_backup_cancels_only_its_own_job() {
     let mut cluster = Cluster::of(1);
-    cluster.take(vec![MetadataRecord::VersionRaised { version: ARCHIVE_LEVEL }]);
     let mut job_after = |request| {
         cluster.take(handle(&cluster.image, &request, &cluster.context).unwrap());
         cluster.image.catalog().state.job.as_ref().map(|it| it.status.id)
@@ -27,9 +25,7 @@ struct Backups(Cluster);
 
 impl Backups {
     fn new() -> Backups {
-        let mut cluster = Cluster::of(1);
-        cluster.take(vec![MetadataRecord::VersionRaised { version: CLAIMS_LEVEL }]);
-        let mut backups = Backups(cluster);
+        let mut backups = Backups(Cluster::of(1));
         let task = Task::Backup { name: "b".into(), is_full: false, is_scheduled: true };
         backups.decide(ArchiveRequest::Begin(Box::new(task)));
         backups

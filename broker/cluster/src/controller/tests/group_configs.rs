@@ -6,17 +6,10 @@ use crate::controller::request::{
 };
 use crate::kafka_config::{DeadLetters, GroupSettings, OffsetReset};
 use crate::metadata::AdminErrorKind::{InvalidConfig, InvalidRequest, LimitExceeded};
-use crate::metadata::QUEUE_LEVEL;
 use crate::state_log::StateMachine;
 
 const LOCK: &str = "share.record.lock.duration.ms";
 const DEAD_LETTERS: &str = "errors.deadletterqueue.topic.name";
-
-fn upgraded() -> Cluster {
-    let mut cluster = Cluster::of(1);
-    cluster.take(vec![MetadataRecord::VersionRaised { version: QUEUE_LEVEL }]);
-    cluster
-}
 
 fn group(name: &str) -> ConfigResource {
     ConfigResource::Group(name.into())
@@ -49,13 +42,8 @@ impl Cluster {
 }
 
 #[test]
-fn group_configs_are_rejected_before_the_upgrade() {
-    assert_eq!(Cluster::of(1).set(group("g"), &[(LOCK, "20000")]), Some(InvalidRequest));
-}
-
-#[test]
 fn invalid_group_configs_change_nothing() {
-    let mut cluster = upgraded();
+    let mut cluster = Cluster::of(1);
     for bad in [
         ("nope", "1"),
         (LOCK, "0"),
@@ -81,7 +69,7 @@ fn invalid_group_configs_change_nothing() {
 
 #[test]
 fn group_config_overrides_the_broker_default_within_the_current_bounds() {
-    let mut cluster = upgraded();
+    let mut cluster = Cluster::of(1);
     assert_eq!(cluster.settings("g"), GroupSettings::default());
     let broker = [
         ("group.share.record.lock.duration.ms", "500"),
@@ -109,7 +97,7 @@ fn group_config_overrides_the_broker_default_within_the_current_bounds() {
 
 #[test]
 fn dead_letter_topic_is_a_target_only_once_it_is_enabled() {
-    let mut cluster = upgraded().with_topic("dlq.g", 1);
+    let mut cluster = Cluster::of(1).with_topic("dlq.g", 1);
     let dead_letters = DeadLetters { topic: "dlq.g".into(), copy_record: true };
     assert!(dead_letters.target(&cluster.image).is_none());
     let enable = [("errors.deadletterqueue.group.enable", "TRUE")];
@@ -119,7 +107,7 @@ fn dead_letter_topic_is_a_target_only_once_it_is_enabled() {
 
 #[test]
 fn snapshot_restores_group_configs() {
-    let mut cluster = upgraded();
+    let mut cluster = Cluster::of(1);
     cluster.set(group("g"), &[(LOCK, "20000")]);
     let (image, mut restored) = (&cluster.image, MetadataImage::default());
     for (offset, record) in (50..).zip(image.parts().unwrap().flat_map(|part| part(image))) {
@@ -130,7 +118,7 @@ fn snapshot_restores_group_configs() {
 
 #[test]
 fn at_the_memory_limit_group_configs_can_change_but_not_grow() {
-    let mut cluster = upgraded();
+    let mut cluster = Cluster::of(1);
     cluster.set(group("g"), &[(LOCK, "20000")]);
     let configs = map(&[("large", &"x".repeat(64 << 20))]);
     cluster.take(vec![MetadataRecord::GroupConfigured { group: "large".into(), configs }]);

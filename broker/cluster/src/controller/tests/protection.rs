@@ -106,12 +106,8 @@ fn record_protection_pins_a_chosen_retention_but_ends_the_default_one() {
 }
 
 #[test]
-fn record_protection_needs_its_cluster_version_and_one_default() {
+fn record_protection_needs_one_default() {
     let protect = || on_topic("record.protection=true");
-    let mut old = Cluster::of(1).with_topic("t", 1);
-    old.take(vec![MetadataRecord::VersionRaised { version: 8 }]);
-    assert!(send(&mut old, protect()).unwrap_err().contains("cluster version 9"));
-
     let mut cluster = cluster_with("");
     send(&mut cluster, request(ConfigResource::Broker(BrokerId(2)), "log.retention.ms=-1"))
         .unwrap();

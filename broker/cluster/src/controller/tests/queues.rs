@@ -3,14 +3,12 @@
 use synod_wire::queues::{Creation, DeletionScope, QueueChange};
 
 use super::*;
-use crate::controller::queues::{
-    QueueDeletion, QueueRequest, deletable_topics, handle, older_requests,
-};
+use crate::controller::queues::{QueueDeletion, QueueRequest, deletable_topics, handle};
 use crate::controller::undelete::Purger;
 use crate::kafka_config::ShareSettings;
+use crate::metadata::BASE_LEVEL;
 use crate::metadata::queue::Progress;
 use crate::metadata::queue_configs::{BACKOFF, DEAD_LETTER_TOPIC, ISOLATION};
-use crate::metadata::{DEFINITION_LEVEL, JOB_LEVEL};
 use crate::state_log::StateMachine;
 
 const DAY_MS: i64 = 86_400_000;
@@ -108,28 +106,6 @@ fn deleted_queue_is_forgotten_with_its_topics_or_after_two_weeks() {
     assert_eq!([cluster.image.group_configs_size(), cluster.image.deleted_queues_size()], [0, 0]);
 }
 
-#[test]
-fn older_cluster_gets_the_same_topics_and_configs_without_a_record() {
-    let mut old = cluster(JOB_LEVEL);
-    let mut new = cluster(LEVEL);
-    new.create_queue("pay.fifo");
-    let request = old.creation("pay.fifo");
-    assert!(handle(&old.image, &request, &old.context).is_err());
-    let connectivity = crate::failure_detection::connectivity::Connectivity::new(BrokerId(1), 10);
-    for request in older_requests(&request, &old.context.configs(&old.image)).unwrap() {
-        old.take(request.handle(&old.image, &old.context, &connectivity).0);
-    }
-    assert_eq!(old.image.group_configs("pay.fifo"), new.image.group_configs("pay.fifo"));
-    assert!(
-        old.image
-            .topics()
-            .map(|it| (&it.name, &it.configs))
-            .eq(new.image.topics().map(|it| (&it.name, &it.configs)))
-    );
-    assert_eq!(old.image.queues().count(), 0);
-    assert_eq!(old.image.released_queues().count(), 1);
-}
-
 impl Cluster {
     fn alter_queue(&mut self, name: &str, config: &str, value: Option<&str>) {
         let settings = [(config.into(), value.map(Into::into))].into();
@@ -149,7 +125,7 @@ impl Cluster {
 #[test]
 fn queue_has_a_backoff_and_reads_committed_records_unless_it_sets_other_values() {
     // Release 0.4 has stored the same record.
-    let mut cluster = cluster(DEFINITION_LEVEL);
+    let mut cluster = cluster(BASE_LEVEL);
     cluster.create_queue("jobs");
     assert!(
         [BACKOFF, ISOLATION]

@@ -13,7 +13,7 @@ use crate::controller::{
     unblock,
 };
 use crate::metadata::cordon::{REBALANCING, flag};
-use crate::metadata::record::{ConfigScope, PIN_LEVEL};
+use crate::metadata::record::ConfigScope;
 use crate::metadata::{AdminErrorKind as Kind, Membership, PartitionImage, ReplicaChange};
 
 fn ids(brokers: &[u32]) -> Vec<BrokerId> {
@@ -86,7 +86,8 @@ fn reassignment_can_be_cancelled_until_the_new_replicas_decide_alone() {
 
 fn ask(net: &mut Net, operation: Operation) -> Result<Outlook, Kind> {
     let request = Operate::new(operation, false);
-    let (records, outcome) = operate(&net.cluster.image, &request, &net.cluster.context);
+    let (records, outcome) =
+        operate(&net.cluster.image, &request, &net.cluster.context, &net.connectivity);
     net.cluster.take(records);
     outcome.map_err(|it| it.kind)
 }
@@ -96,7 +97,6 @@ fn founders(count: u32) -> Net {
     let mut net = Net::of(count);
     net.cluster.context.membership =
         Membership::of((1..=count).map(|id| (id, format!("d{id}"), format!("a:{id}")))).into();
-    assert_eq!(ask(&mut net, Operation::Rebalance), Err(Kind::InvalidRequest));
     assert_eq!(ask(&mut net, Operation::Upgrade(Some(LEVEL + 1))), Err(Kind::InvalidVersion));
     assert_eq!(ask(&mut net, Operation::Upgrade(None)).unwrap().version, LEVEL);
     assert_eq!(ask(&mut net, Operation::Upgrade(Some(LEVEL - 1))), Err(Kind::InvalidVersion));
@@ -158,7 +158,8 @@ fn removal_dry_run_reports_the_drain_and_rejects_an_irreplaceable_voter() {
     let rehearse = |net: Net| {
         let operation = Operation::Remove(2);
         let request = Operate::new(operation, true);
-        let (records, outlook) = operate(&net.cluster.image, &request, &net.cluster.context);
+        let (records, outlook) =
+            operate(&net.cluster.image, &request, &net.cluster.context, &net.connectivity);
         assert_eq!(records, []);
         outlook.map(|it| it.move_count).map_err(|it| it.kind)
     };
@@ -344,11 +345,11 @@ fn operator_replaces_or_cancels_an_automatic_move_and_the_partition_stays_pinned
     }
 }
 
-/// Brokers of both releases must build the same image, because they compare it with snapshots.
+/// The replay of an old log must build the same image as the snapshots in it.
 #[test]
 fn new_round_releases_a_pin_at_cluster_version_8() {
     let mut net = Net::of(3).with_partition(&[1]);
-    net.cluster.take(vec![MetadataRecord::VersionRaised { version: PIN_LEVEL - 1 }]);
+    net.cluster.take(vec![MetadataRecord::VersionRaised { version: 8 }]);
     change(&mut net, Some(&[2]));
     assert!(partition(&net).is_pinned);
     advance(&mut net);

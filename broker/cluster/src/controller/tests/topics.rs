@@ -256,7 +256,7 @@ fn topics_are_deleted_by_name_or_id() {
         TopicRef::Name("b".into()),
     ];
     let (records, outcomes) = delete_topics(&cluster.image, &refs, &cluster.context);
-    assert_eq!(records.len(), 2);
+    assert_eq!(records.len(), 4, "each deletion retires its leader epochs");
     let unknown = Some(Kind::UnknownTopic);
     assert_eq!(kinds(&outcomes), [None, unknown, unknown, None, Some(Kind::UnknownTopicId), None]);
     assert_eq!(outcomes[3].as_ref().unwrap().name, "b");

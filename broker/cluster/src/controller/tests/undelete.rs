@@ -36,17 +36,14 @@ impl Cluster {
 }
 
 #[test]
-fn deletion_is_final_before_version_8_for_internal_topics_and_on_a_low_disk() {
-    for (version, name, free, is_kept) in [
-        (8, "t", 10, true),
-        (7, "t", 10, false),
-        (8, "__consumer_offsets", 10, false),
-        (8, "t", 9, false),
-    ] {
-        let mut cluster = Cluster::at_version(version, &[name]);
+fn deletion_is_final_for_internal_topics_and_on_a_low_disk() {
+    for (name, free, is_kept) in
+        [("t", 10, true), ("__consumer_offsets", 10, false), ("t", 9, false)]
+    {
+        let mut cluster = Cluster::at_version(9, &[name]);
         cluster.context.disks = Disks::of(1000, &[free]);
         let id = cluster.delete_named(name);
-        assert_eq!(cluster.image.has_deleted(id), !is_kept, "{version} {name} {free}");
+        assert_eq!(cluster.image.has_deleted(id), !is_kept, "{name} {free}");
         assert!(cluster.image.topic(name).or(cluster.image.topic_by_id(id)).is_none());
     }
 }
@@ -187,9 +184,9 @@ impl Cluster {
 }
 
 #[test]
-fn topic_that_is_created_again_continues_the_leader_epochs_from_version_9() {
-    for (version, is_purged, round) in [(9, false, 6), (9, true, 6), (8, false, FIRST_ROUND)] {
-        let mut cluster = Cluster::at_version(version, &["t"]);
+fn topic_that_is_created_again_continues_the_leader_epochs() {
+    for is_purged in [false, true] {
+        let mut cluster = Cluster::at_version(9, &["t"]);
         cluster.renew_leadership(4);
         let old = cluster.delete_named("t");
         if is_purged {
@@ -199,7 +196,7 @@ fn topic_that_is_created_again_continues_the_leader_epochs_from_version_9() {
         let topics = vec![MorePartitions { name: "t".into(), count: 2, assignments: None }];
         let request = CreatePartitions { topics, validate_only: false };
         cluster.take(create_partitions(&cluster.image, &request, &cluster.context).0);
-        assert_eq!(cluster.rounds_of("t"), [round; 2]);
+        assert_eq!(cluster.rounds_of("t"), [6; 2]);
         assert_eq!(cluster.rounds_of("other"), [FIRST_ROUND]);
     }
 }

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use super::{Applied, BrokerImage, MetadataImage, ensure};
-use crate::metadata::record::SECURITY_LEVEL;
 use crate::metadata::{BrokerId, IncarnationId, Membership};
 use crate::planted::{PlantedBug, is_planted};
+
+/// Up to this version, a cluster had the lowest level of its brokers without a record.
+const LAST_IMPLIED_LEVEL: u16 = 4;
 
 impl MetadataImage {
     /// The registered broker of that id.
@@ -61,7 +63,7 @@ impl MetadataImage {
     #[must_use]
     pub fn version(&self) -> u16 {
         match self.version {
-            0 => self.brokers().map(|broker| broker.level).fold(SECURITY_LEVEL, u16::min),
+            0 => self.brokers().map(|broker| broker.level).fold(LAST_IMPLIED_LEVEL, u16::min),
             raised => raised,
         }
     }

@@ -3,20 +3,13 @@
 use std::ops::Range;
 
 use super::{Applied, MetadataImage};
-use crate::metadata::record::TRAFFIC_LEVEL;
 use crate::metadata::{MetadataRecord, TopicId};
 
 impl MetadataImage {
     /// The record for an explicit assignment, if the cluster's version has one.
-    pub(crate) fn pinning(
-        &self,
-        topic: TopicId,
-        first: usize,
-        count: usize,
-    ) -> Option<MetadataRecord> {
+    pub(crate) fn pinning(topic: TopicId, first: usize, count: usize) -> Option<MetadataRecord> {
         let partitions = first as u32..(first + count) as u32;
-        (count > 0 && self.has_level(TRAFFIC_LEVEL))
-            .then_some(MetadataRecord::LeadersPinned { topic, partitions })
+        (count > 0).then_some(MetadataRecord::LeadersPinned { topic, partitions })
     }
 
     /// The records that release all pins.

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{MAX_ROUND, MetadataImage, TopicImage};
 use crate::metadata::MetadataRecord;
-use crate::metadata::record::RETIRED_ROUND_LEVEL;
 
 /// Most names that are remembered. Every snapshot repeats them. The replay depends on this
 /// number, so changing it needs a new cluster version.
@@ -59,12 +58,11 @@ impl MetadataImage {
         retired.map_or(0, |retired| retired.round) + 1
     }
 
-    /// The record that goes with a topic's deletion, if the cluster's version has one. The deletion
-    /// cannot imply it: a replay that begins with a snapshot may not know the topic yet.
-    pub(crate) fn retirement(&self, topic: &TopicImage) -> Option<MetadataRecord> {
+    /// The record that goes with a topic's deletion. The deletion cannot imply it: a replay
+    /// that begins with a snapshot may not know the topic yet.
+    pub(crate) fn retirement(topic: &TopicImage) -> Option<MetadataRecord> {
         let round = topic.partitions.iter().map(|partition| partition.round).max()?;
-        self.has_level(RETIRED_ROUND_LEVEL)
-            .then(|| MetadataRecord::RoundsRetired { name: topic.name.to_string(), round })
+        Some(MetadataRecord::RoundsRetired { name: topic.name.to_string(), round })
     }
 }
 

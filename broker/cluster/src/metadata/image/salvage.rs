@@ -7,7 +7,7 @@ use synod_log::journal::PartitionDurable;
 use synod_log::key::PartitionKey;
 
 use super::{Applied, MetadataImage, PartitionImage, TopicImage, partition_image};
-use crate::metadata::{BrokerId, GROWTH_LEVEL, MetadataRecord, TopicId};
+use crate::metadata::{BrokerId, MetadataRecord, TopicId};
 
 /// Far more producer ids than lost records can have allocated.
 const SKIPPED_PRODUCER_IDS: u64 = 1 << 30;
@@ -157,7 +157,7 @@ impl Salvage {
         image.loads = image.count_loads();
         if !self.has_version {
             let level = image.broker(broker).map_or(0, |it| it.level);
-            image.version = image.version.max(if level >= GROWTH_LEVEL { level } else { 0 });
+            image.version = image.version.max(level);
         }
         // The latest registration may be lost, and an earlier one would not match the directory.
         image.brokers = Arc::default();

@@ -54,7 +54,6 @@ impl Call for PeekState {
 }
 
 /// Asks a share group's coordinator for the ids of the topics in which the group has state.
-/// Brokers serve it from cluster version 8.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ReadTopics(pub String);
 
@@ -70,7 +69,7 @@ impl Call for ReadTopics {
     }
 }
 
-/// Asks a coordinator who uses a group id. It needs cluster version 9.
+/// Asks a coordinator who uses a group id.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ReadUse(pub String);
 
@@ -96,7 +95,7 @@ impl Call for ReadUse {
 }
 
 /// Deletes the share group of a deleted queue, but for its states of some topics. A group with
-/// members stays as it is. It needs cluster version 9.
+/// members stays as it is.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DropStates {
     pub group: String,

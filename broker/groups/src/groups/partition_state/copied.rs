@@ -16,7 +16,7 @@ use super::{
 use crate::groups::GroupRequest;
 use crate::groups::state::GroupsState;
 
-/// The response is false if the state is in use here. Brokers serve it from cluster version 8.
+/// The response is false if the state is in use here.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CopyState {
     pub key: StateKey,

@@ -18,8 +18,7 @@ use crate::groups::state::GroupFacts;
 /// The pages of one group, by their partition and their first offset.
 pub(in crate::groups) type Pages = rpds::RedBlackTreeMapSync<(PartitionKey, u64), Arc<Bytes>>;
 
-/// Replaces a state's own data and some of its pages, all in one batch. Brokers serve it from
-/// cluster version 9.
+/// Replaces a state's own data and some of its pages, all in one batch.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct WritePages {
     pub write: WriteState,

@@ -13,7 +13,7 @@ use crate::groups::error::GroupError;
 use crate::groups::request::{GroupRequest, Reply};
 use crate::groups::state::{GroupFacts, GroupsState};
 
-/// Asks a coordinator for the [`Readers`] of each of these topics. It needs cluster version 9.
+/// Asks a coordinator for the [`Readers`] of each of these topics.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ReadPositions(pub Vec<TopicId>);
 

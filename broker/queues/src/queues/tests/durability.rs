@@ -5,7 +5,6 @@ use synod_groups::groups::partition_state::StateError;
 
 use super::world::{KEY, LOCK_MS, Waiting, World, acks, exactly};
 use crate::queues::AckKind::{Accept, Release};
-use crate::queues::encoding::Format;
 use crate::queues::records::Records;
 use crate::queues::{Action, QueueError};
 
@@ -62,15 +61,12 @@ fn failed_write_is_repeated_and_pauses_deliveries() {
 }
 
 #[test]
-fn below_cluster_version_8_a_failover_keeps_delivery_counts_but_no_locks() {
+fn state_of_release_0_2_has_delivery_counts_but_no_locks() {
     let mut world = World::new(|_| {});
-    world.partition.settings.format = Format::Counts;
-    world.produce("----");
-    world.fetch("a", 3);
-    world.ack("a", &[1], Accept);
-    world.ack("a", &[2], Release);
-    world.produce("-");
-    world.fetch("a", 9);
+    world.produce("-----");
+    world.fetch("a", 1);
+    // It ends at offset 3. Record 0 is available, and record 2 too, after one delivery.
+    world.stored.state.as_mut().unwrap().data = vec![0, 3, 0, 2, 0, 5, 1, 0, 0, 0].into();
     world.fail_over();
     let ranges = world.fetch_with("b", exactly(3)).ranges;
     let ranges: Vec<_> = ranges.into_iter().map(|it| (it.offsets, it.delivery_count)).collect();

@@ -12,7 +12,6 @@ use synod_wire::batch::Compression;
 use super::world::{LOCK_MS, Waiting, World, acks, dead_letters, exactly, offsets_of};
 use crate::queues::AckKind::{self, Accept, Reject, Release, Renew};
 use crate::queues::context::Event;
-use crate::queues::encoding::Format;
 use crate::queues::records::Records;
 use crate::queues::{FetchLimits, Fetched, PAGE_SIZE, QueueError};
 
@@ -48,8 +47,6 @@ impl Model {
         });
         world.is_holding = true;
         world.partition.settings.page_size = random.pick(&[4, 16, PAGE_SIZE]);
-        world.partition.settings.format =
-            random.pick(&[Format::Locks, Format::Pages, Format::Pages]);
         world.value_size = random.pick(&[8, 400]);
         world.codec = random.pick(&[Compression::None, Compression::Lz4]);
         let (keys, fetches, holders, acks, attempted, confirmed, late) = Default::default();
@@ -84,7 +81,6 @@ impl Model {
             97 => {
                 self.holders.clear();
                 self.world.fail_over();
-                self.world.partition.settings.format = Format::Pages;
             }
             _ => self.world.disk.set_resident(self.random.chance(70)),
         }

@@ -6,17 +6,15 @@ use synod_wire::jobs::Outcome;
 
 use super::world::{KEY, World, exactly};
 use crate::queues::context::Event;
-use crate::queues::encoding::Format;
 use crate::queues::records::Records;
 use crate::queues::{Action, Change, Description, QueueError, Summary};
 
 const HOUR_MS: u64 = 3_600_000;
 
 /// Puts this many records into a backoff of between one and two hours.
-fn with_backlog(count: usize, format: Format) -> World {
+fn with_backlog(count: usize) -> World {
     let mut world = World::new(|_| {});
     let mut random = Random::new(1);
-    world.partition.settings.format = format;
     for id in 1..=count as u64 / 1000 {
         world.produce(&"-".repeat(1000));
         let receipts = world.receive(id, 1000).into_iter();
@@ -47,8 +45,8 @@ fn cost_of_a_record_does_not_depend_on_the_backlog_even_after_a_failover() {
         world.produce("-");
         cost_of_next(world)
     };
-    let alone = cost(&mut with_backlog(0, Format::Pages));
-    let mut world = with_backlog(40_000, Format::Pages);
+    let alone = cost(&mut with_backlog(0));
+    let mut world = with_backlog(40_000);
     for _ in 0..2 {
         assert!(cost(&mut world) < 2 * alone);
         world.pass(120_000);
@@ -64,9 +62,11 @@ fn cost_of_a_record_does_not_depend_on_the_backlog_even_after_a_failover() {
 
 #[test]
 fn state_of_cluster_version_8_gets_pages_with_its_next_write() {
-    let mut world = with_backlog(2000, Format::Locks);
-    assert!(world.pages.is_empty());
-    world.partition.settings.format = Format::Pages;
+    let mut world = with_backlog(2000);
+    let state = world.stored.state.as_mut().unwrap();
+    let (records, round) = Records::decode(state.start_offset, &state.data, world.now).unwrap();
+    state.data = records.encode_unpaged(round, world.now);
+    world.pages.clear();
     world.fail_over();
     world.produce("-");
     cost_of_next(&mut world);
@@ -80,7 +80,7 @@ fn state_of_cluster_version_8_gets_pages_with_its_next_write() {
 
 #[test]
 fn small_pages_are_joined_and_empty_ones_are_deleted() {
-    let mut world = with_backlog(2000, Format::Pages);
+    let mut world = with_backlog(2000);
     let page_count = world.pages.len();
     for start in (0..2000).step_by(50) {
         world.update(Change::Finish(start..start + 49));
@@ -94,7 +94,7 @@ fn small_pages_are_joined_and_empty_ones_are_deleted() {
 #[test]
 fn pages_of_a_failed_write_are_written_again_whether_or_not_it_was_stored() {
     for is_stored in [false, true] {
-        let mut world = with_backlog(1000, Format::Pages);
+        let mut world = with_backlog(1000);
         world.is_holding = true;
         let reply = synod_cluster::reply::Reply::new(drop);
         world.send(Action::Update { change: Change::Finish(100..600), reply });
@@ -111,7 +111,7 @@ fn pages_of_a_failed_write_are_written_again_whether_or_not_it_was_stored() {
 
 #[test]
 fn state_that_lacks_a_page_is_an_error() {
-    let mut world = with_backlog(1000, Format::Pages);
+    let mut world = with_backlog(1000);
     let last_size = world.pages.last_key_value().unwrap().1.len();
     let state = world.stored.state.as_mut().unwrap();
     state.data.truncate(state.data.len() - last_size);
@@ -123,7 +123,7 @@ fn state_that_lacks_a_page_is_an_error() {
 
 #[test]
 fn pages_of_records_that_the_log_has_lost_are_deleted() {
-    let lost = with_backlog(1000, Format::Pages);
+    let lost = with_backlog(1000);
     let mut world = World::new(|_| {});
     world.produce("-");
     world.stored = lost.stored;

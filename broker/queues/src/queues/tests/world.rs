@@ -18,7 +18,6 @@ use synod_wire::ErrorCode;
 use synod_wire::batch::{BatchBuilder, Batches, Compression, NewRecord, ProducerStamp, Record};
 
 use crate::queues::context::{Command, Event, Settings, Step, Target};
-use crate::queues::encoding::Format;
 use crate::queues::share_partition::SharePartition;
 use crate::queues::{
     Ack, AckKind, Acquired, Action, Description, Fetch, FetchLimits, Fetched, PAGE_SIZE,
@@ -99,7 +98,6 @@ impl World {
             partition_count: 4,
             queue: None,
             target: Some(TARGET),
-            format: Format::Pages,
             page_size: PAGE_SIZE,
         };
         World {
@@ -194,10 +192,9 @@ impl World {
     pub(super) fn execute(&mut self, command: Command) -> Event {
         match (command, self.state_error) {
             (Command::Read(_), Some(error)) => Event::Read(Err(error)),
-            (Command::Write(_) | Command::WritePages(_), Some(error)) => Event::Written(Err(error)),
+            (Command::Write(_), Some(error)) => Event::Written(Err(error)),
             (Command::Read(_), None) => Event::Read(Ok(self.stored.clone())),
-            (Command::Write(write), None) => Event::Written(self.write(write.into())),
-            (Command::WritePages(pages), None) => Event::Written(self.write(pages)),
+            (Command::Write(pages), None) => Event::Written(self.write(pages)),
             (Command::Append { batch, epoch, .. }, _) => {
                 if self.append_error.is_none() {
                     let (size, records) = (batch.len(), records_of(&[batch]));

@@ -296,35 +296,14 @@ fn stopping_broker_hands_over_first_and_is_not_marked_live_again() {
 }
 
 #[test]
-fn broker_registers_again_if_its_recorded_version_is_outdated() {
+fn older_cluster_version_is_raised_to_the_base_and_no_further() {
     let mut world = World::of(3);
     world.level = 0;
     (1..=3).for_each(|node| world.start(node));
     world.pass(80);
-    let node = others(&world)[0];
-    let known = world.image(1).broker(BrokerId(node)).unwrap().clone();
-    // As an older controller would have registered it.
-    let older = synod_cluster::controller::RegisterBroker {
-        address: None,
-        policy: Default::default(),
-        broker: known.id,
-        incarnation: known.incarnation,
-        endpoints: known.endpoints.to_vec(),
-        rack: None,
-        start: known.start,
-        incarnation_history: IncarnationHistory {
-            since: known.start,
-            starts: vec![known.registered()],
-        },
-        level: 0,
-    };
-    let mut answer = world.ask(node, Ask::RegisterBroker(older));
-    world.pass(4);
-    assert_eq!(outcome(&mut answer), Ok(Answer::Done(Ok(()))));
-    world.pass(20);
-    let now = world.image(1).broker(known.id).unwrap().clone();
-    assert!(now.since > known.since, "it was registered again");
-    assert_eq!(now.level, synod_cluster::metadata::LEVEL);
+    let image = world.image(1);
+    assert_eq!(image.version(), synod_cluster::metadata::BASE_LEVEL);
+    assert_eq!(image.brokers().len(), 3);
 }
 
 #[test]

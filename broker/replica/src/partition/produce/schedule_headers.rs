@@ -4,9 +4,7 @@ use std::ops::Range;
 
 use synod_log::batch::Batch;
 use synod_wire::batch::BatchHeader;
-use synod_wire::schedule::{
-    DELAY, DELIVER_AT, SCHEDULE_ID, parse_any_delay, parse_any_time, parse_delay, parse_time,
-};
+use synod_wire::schedule::{DELAY, DELIVER_AT, SCHEDULE_ID, parse_any_delay, parse_any_time};
 
 /// How far ahead a record may be scheduled: ten years.
 const MAX_DELAY_MS: i64 = 3653 * 86_400_000;
@@ -60,17 +58,6 @@ impl<'a> ScheduleHeaders<'a> {
         let delay = self.delay.and_then(|value| parse(value, parse_any_delay));
         let due = at.max(delay.map(|delay| timestamp.saturating_add(delay)));
         due.unwrap_or(0).clamp(0, MAX_DUE_MS).unsigned_abs()
-    }
-
-    /// Checks that brokers of release 0.2 read the times, too. They would deliver the record at
-    /// once.
-    ///
-    /// # Errors
-    /// The message for the producer.
-    pub fn check_old_forms(&self) -> Result<(), String> {
-        let is_old = self.deliver_at.is_none_or(|it| parse(it, parse_time).is_some())
-            && self.delay.is_none_or(|it| parse(it, parse_delay).is_some());
-        if is_old { Ok(()) } else { Err("this form of a time needs cluster version 8".into()) }
     }
 
     /// Checks the headers of a record that is produced at `now_ms`.

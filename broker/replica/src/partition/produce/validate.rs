@@ -129,7 +129,7 @@ pub fn validate(
     let Checked { max_timestamp, has_schedule } =
         check_records(records.clone(), config, (topic, partition), now_ms)?;
     if config.schedule_target.is_some() {
-        check_schedules(records.clone(), config, now_ms)?;
+        check_schedules(records.clone(), now_ms)?;
     }
     if config.schema_validation.is_some() || config.schedule_target.is_some() || has_schedule {
         *kept = Some(records.clone());
@@ -310,11 +310,8 @@ fn check_records(
 }
 
 /// Checks the scheduling headers of each record.
-fn check_schedules(records: RecordIter, config: &TopicConfig, now_ms: i64) -> Result<(), Refusal> {
-    check_headers(records, |headers| {
-        let forms = if config.has_all_time_forms { Ok(()) } else { headers.check_old_forms() };
-        headers.check(now_ms).and(forms)
-    })
+fn check_schedules(records: RecordIter, now_ms: i64) -> Result<(), Refusal> {
+    check_headers(records, |headers| headers.check(now_ms))
 }
 
 /// Rejects the records for a queue's topic that its workers would get before they are due.

@@ -1,6 +1,6 @@
 //! Tests of Metadata, DescribeCluster and several smaller APIs.
 
-use synod_cluster::metadata::TRANSACTION_LEVEL;
+use synod_cluster::metadata::LEVEL;
 use synod_wire::messages::api_versions::ApiVersionsRequest;
 use synod_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use synod_wire::messages::describe_log_dirs::{
@@ -296,20 +296,20 @@ async fn log_dirs_report_free_space() {
 }
 
 #[tokio::test]
-async fn transaction_version_2_is_not_advertised_while_a_broker_is_older() {
+async fn transaction_version_2_is_advertised_with_an_increasing_epoch() {
     with_broker(Config::default(), async |context| {
         let mut last_epoch = -1;
-        for (level, shown) in [(TRANSACTION_LEVEL - 1, None), (TRANSACTION_LEVEL, Some(2))] {
+        for id in [2, 3] {
             let start = RegisterBroker {
                 address: None,
                 policy: Default::default(),
-                broker: BrokerId(2),
-                incarnation: IncarnationId([level as u8; 16]),
+                broker: BrokerId(id),
+                incarnation: IncarnationId([id as u8; 16]),
                 endpoints: Vec::new(),
                 rack: None,
                 start: 0,
                 incarnation_history: IncarnationHistory::NEW,
-                level,
+                level: LEVEL,
             };
             context.controller().register_broker(start).await.unwrap();
             let request = ApiVersionsRequest {
@@ -323,7 +323,7 @@ async fn transaction_version_2_is_not_advertised_while_a_broker_is_older() {
             let response = call(context, handler, 4, request).await;
             let feature =
                 response.finalized_features.iter().find(|it| &*it.name == "transaction.version");
-            assert_eq!(feature.map(|it| it.max_version_level), shown);
+            assert_eq!(feature.map(|it| it.max_version_level), Some(2));
             assert!(response.finalized_features_epoch > last_epoch, "clients believe the highest");
             last_epoch = response.finalized_features_epoch;
         }

@@ -3,7 +3,6 @@
 
 use synod_cluster::controller::request::{ConfigOperation, ConfigResource, ResourceChange};
 use synod_cluster::kafka_config::group_config_table::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
-use synod_cluster::metadata::record::STATUS_LEVEL;
 use synod_cluster::metadata::{TopicId, TopicImage, is_internal};
 use synod_groups::groups::OFFSETS_TOPIC;
 use synod_groups::groups::partition_state::ReadTopics;
@@ -25,7 +24,7 @@ pub(crate) const DEAD_LETTERS_NEED: &str = "Configuring dead letters also needs 
     topics, and Write on the dead-letter topic.";
 
 const UNKNOWN_TOPICS_NEED: &str = "Configuring dead letters needs Read on all topics while the \
-    group's coordinator is unavailable, or the cluster version is below 8.";
+    group's coordinator is unavailable.";
 
 pub(crate) async fn check_change(
     context: &Context,
@@ -115,7 +114,6 @@ pub(crate) async fn check_copied_topics(context: &Context, group: &str) -> Resul
 async fn topics_of(context: &Context, group: &str) -> Option<Vec<TopicId>> {
     let image = context.image();
     let Some(key) = partition_key(&image, OFFSETS_TOPIC, group) else { return Some(Vec::new()) };
-    image.has_level(STATUS_LEVEL).then_some(())?;
     let (reply, topics) = answer();
     context.broker().calls().call(key, ReadTopics(group.into()), reply);
     Some(topics.await.ok()?.ok()??.into_iter().map(TopicId::from_bytes).collect())

@@ -1,7 +1,6 @@
 //! ConsumerGroupHeartbeat (68) and ShareGroupHeartbeat (76): joins a consumer group (KIP-848) or a
 //! share group (KIP-932), stays in it or leaves it.
 
-use synod_cluster::metadata::QUEUE_LEVEL;
 use synod_groups::groups::request::ModernHeartbeat;
 use synod_groups::groups::{ASSIGNORS, GroupError, GroupRequest, GroupType};
 use synod_wire::messages::consumer_group_heartbeat::{
@@ -151,13 +150,6 @@ fn heartbeat(
 }
 
 fn check(context: &Context, beat: &ModernHeartbeat) -> Result<(), Rejection> {
-    if !context.image().has_level(QUEUE_LEVEL) {
-        let message = format!(
-            "This protocol needs cluster version {QUEUE_LEVEL}. Finish the upgrade of all brokers, \
-             or use group.protocol=classic."
-        );
-        return Err((ErrorCode::UNSUPPORTED_VERSION, Some(message)));
-    }
     context.check(Group, &beat.group).map_err(|code| (code, None))?;
     let mut topics = beat.topics.iter().flatten();
     topics.try_for_each(|topic| context.check(Topic, topic)).map_err(|code| (code, None))?;

@@ -2,10 +2,9 @@
 
 use serde_json::{Value, json};
 use synod_cluster::controller::Ask;
-use synod_cluster::controller::dispatch::Answer;
-use synod_cluster::controller::queues::{QueueRequest, older_requests};
+use synod_cluster::controller::queues::QueueRequest;
 use synod_cluster::kafka_config::group_config_table::{MAX_AGE, OFFSET_RESET};
-use synod_cluster::metadata::{AdminError, DEFINITION_LEVEL};
+use synod_cluster::metadata::AdminError;
 use synod_cluster::text::shown;
 use synod_groups::groups::partition_state::GroupUse;
 use synod_wire::jobs::JobError;
@@ -55,9 +54,9 @@ pub(crate) async fn change(
     let broker = context.broker();
     let name = &change.name.clone();
     let creatable = permissions::check_change(context, &mut change).await?;
-    target::check_name(context, name)?;
+    target::check_name(name)?;
     let image = context.image();
-    let is_new = image.queue(name).is_none() && image.has_level(DEFINITION_LEVEL);
+    let is_new = image.queue(name).is_none();
     if is_new && group_use(broker, name).await? == GroupUse::ByConsumers {
         let reason = "is a consumer group: choose another id for the queue";
         return Err(JobError::Invalid(format!("group {} {reason}", shown(name))));
@@ -111,20 +110,7 @@ pub(crate) async fn change(
 
 /// Has the controller carry out a request.
 pub(crate) async fn submit(broker: &Broker, request: QueueRequest) -> Result<(), JobError> {
-    let image = broker.image();
-    if image.has_level(DEFINITION_LEVEL) {
-        return broker.controller().done(Ask::Queue(request)).await.map_err(rejection);
-    }
-    for request in older_requests(&request, &broker.config_view(&image)).map_err(rejection)? {
-        let failure = match broker.controller().ask(request).await.map_err(rejection)? {
-            Answer::TopicsCreated(outcomes) => outcomes.into_iter().find_map(Result::err),
-            Answer::TopicsDeleted(outcomes) => outcomes.into_iter().find_map(Result::err),
-            Answer::Items(outcomes) => outcomes.into_iter().find_map(Result::err),
-            _ => return Err(unavailable("cannot decode the controller's response")),
-        };
-        failure.map(rejection).map_or(Ok(()), Err)?;
-    }
-    Ok(())
+    broker.controller().done(Ask::Queue(request)).await.map_err(rejection)
 }
 
 fn rejection(error: AdminError) -> JobError {

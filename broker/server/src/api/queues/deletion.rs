@@ -3,7 +3,7 @@
 use synod_cluster::controller::queues::{
     QueueDeletion, QueueRequest, deletable_topics, restored_with,
 };
-use synod_cluster::metadata::{DEFINITION_LEVEL, TopicId};
+use synod_cluster::metadata::TopicId;
 use synod_cluster::text::shown;
 use synod_groups::groups::partition_state::{DropStates, GroupUse};
 use synod_wire::jobs::JobError;
@@ -90,12 +90,7 @@ pub(crate) async fn delete(
     let result = submit(broker, request).await;
     logged.into_iter().for_each(|it| it.finish(code_of(&result)));
     result?;
-    if !image.has_level(DEFINITION_LEVEL) {
-        // Nothing remembers the queue, so its state must keep its jobs from a successor.
-        for (key, summary) in summaries {
-            progress::finish(broker, name, key, 0..summary.end()).await?;
-        }
-    } else if let Some(coordinator) = broker.calls().group_coordinator(name) {
+    if let Some(coordinator) = broker.calls().group_coordinator(name) {
         // Those of earlier queues with this name can still be restored as well.
         let earlier = queue.topics.iter().flat_map(|it| image.deleted_topics_named(it));
         let kept = Vec::from_iter(earlier.map(|it| it.id).chain(ids));

@@ -1,7 +1,7 @@
 //! Ends the jobs that are older than their queue's maximum age, also while no worker fetches.
 
 use synod_cluster::kafka_config::ShareSettings;
-use synod_cluster::metadata::{DEFINITION_LEVEL, TopicId};
+use synod_cluster::metadata::TopicId;
 use synod_log::key::PartitionKey;
 use synod_queues::queues::{Change, FindTime, Update};
 use synod_wire::jobs::JobError;
@@ -30,7 +30,7 @@ pub(crate) async fn expire(
     let max_age_ms = ShareSettings::new(group, &broker.config_view(&image)).max_age_ms;
     // A mirror copies the state from its source.
     let is_own = image.topic_by_id(TopicId::of(key)).is_some_and(|it| it.mirror_state().is_none());
-    if max_age_ms == 0 || !is_own || !image.has_level(DEFINITION_LEVEL) {
+    if max_age_ms == 0 || !is_own {
         return Ok(());
     }
     let end = end_of_older(broker, key, max_age_ms).await?;

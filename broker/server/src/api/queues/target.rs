@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use synod_cluster::metadata::queue::QueueImage;
-use synod_cluster::metadata::{JOB_LEVEL, MetadataImage, TopicImage, is_internal};
+use synod_cluster::metadata::{MetadataImage, TopicImage, is_internal};
 use synod_groups::groups::partition_state::is_reserved;
 use synod_log::key::PartitionKey;
 use synod_wire::jobs::{JobError, Queue};
@@ -33,7 +33,7 @@ pub(crate) fn open(
         let name = if *kind == Group { &queue.group } else { &queue.topic };
         context.with_rights(rights).check(*kind, name).map_err(|code| context.denied(code))?;
     }
-    check_name(context, &queue.group)?;
+    check_name(&queue.group)?;
     if is_internal(&queue.topic) {
         return Err(JobError::Invalid(RESERVED.into()));
     }
@@ -43,12 +43,7 @@ pub(crate) fn open(
 }
 
 /// Checks that the cluster can have a queue with this name.
-pub(super) fn check_name(context: &Context, name: &str) -> Result<(), JobError> {
-    if !context.image().has_level(JOB_LEVEL) {
-        let message =
-            format!("this operation needs cluster version {JOB_LEVEL}; finish the upgrade");
-        return Err(JobError::Invalid(message));
-    }
+pub(super) fn check_name(name: &str) -> Result<(), JobError> {
     if !(1..=GROUP_SIZE).contains(&name.len()) || is_reserved(name) {
         return Err(JobError::Invalid(RESERVED.into()));
     }

@@ -1,7 +1,6 @@
 //! Creates, lists and deletes the access keys of the SQS API.
 
 use synod_cluster::controller::request::SecurityItem;
-use synod_cluster::metadata::JOB_LEVEL;
 use synod_cluster::security::{AccessKey, Change, Secret};
 use synod_wire::ErrorCode;
 use synod_wire::jobs::{self, KeyCommand};
@@ -36,9 +35,6 @@ pub(crate) async fn handle(request: Request<'_>) -> Response {
 
 /// Returns whether that was a change.
 async fn set(context: &Context, id: &str, key: Option<AccessKey>) -> Result<bool, Refusal> {
-    if !context.image().has_level(JOB_LEVEL) {
-        return Err(invalid(format!("Access keys need cluster version {JOB_LEVEL}.")));
-    }
     let change = Change::AccessKeySet { id: checked_name("key id", id)?.into(), key };
     let outcome = alter(context, vec![Ok(SecurityItem::Make(vec![change]))]).await.pop();
     Ok(outcome.transpose()?.is_some_and(|changes| !changes.is_empty()))

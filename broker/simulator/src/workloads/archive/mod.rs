@@ -16,7 +16,7 @@ use synod_cluster::controller::request::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, ResourceChange,
 };
 use synod_cluster::controller::{Ask, ControllerRequest};
-use synod_cluster::metadata::{ARCHIVE_LEVEL, TopicImage};
+use synod_cluster::metadata::TopicImage;
 use synod_cluster::reply::Reply;
 use synod_log::PartitionKey;
 use synod_log::random::Random;
@@ -77,7 +77,7 @@ impl Archive {
 impl World {
     pub(crate) fn run_archive(&mut self) -> Checked {
         let image = self.controller.image().clone();
-        if !self.options.workload.archives || !image.has_level(ARCHIVE_LEVEL) {
+        if !self.options.workload.archives {
             return Ok(());
         }
         self.invariants.check_archive(&image)?;
@@ -174,7 +174,7 @@ impl World {
     pub(crate) fn check_archive_is_settled(&mut self) -> Checked {
         const NAME: &str = "liveness: a settled object store";
         let image = self.controller.image().clone();
-        if !self.options.workload.archives || !image.has_level(ARCHIVE_LEVEL) {
+        if !self.options.workload.archives {
             return Ok(());
         }
         let (catalog, read) = (image.catalog(), self.archive.read);

@@ -9,7 +9,7 @@ pub(crate) mod source;
 use synod_cluster::controller::mirrors::{MirrorRequest, SourceEnd, SourceTopic};
 use synod_cluster::controller::request::NewTopic;
 use synod_cluster::controller::{Ask, ControllerRequest};
-use synod_cluster::metadata::{MIRROR_LEVEL, TopicId, TopicImage};
+use synod_cluster::metadata::{TopicId, TopicImage};
 use synod_log::key::PartitionKey;
 use synod_log::random::Random;
 use synod_wire::mirror::{MirrorOperation, MirrorSettings, MirrorState};
@@ -92,7 +92,7 @@ impl World {
     /// The next request that creates the mirror or its topic.
     pub(crate) fn set_up_mirror(&mut self) -> Option<Ask> {
         let image = self.controller.image();
-        if !image.has_level(MIRROR_LEVEL) || image.topic(MIRROR_TOPIC).is_some() {
+        if image.topic(MIRROR_TOPIC).is_some() {
             return None;
         }
         let Some(mirror) = image.mirrors().first() else {

@@ -12,7 +12,7 @@ use synod_cluster::controller::Ask;
 use synod_cluster::controller::request::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, ResourceChange,
 };
-use synod_cluster::metadata::{JOB_LEVEL, MetadataImage, QUEUE_LEVEL};
+use synod_cluster::metadata::MetadataImage;
 use synod_log::key::PartitionKey;
 use synod_log::random::Random;
 use synod_wire::jobs::UNLIMITED_DELIVERIES;
@@ -129,9 +129,6 @@ impl World {
         if !self.controller.has_topic(JOBS_TOPIC) {
             return Some(create_with((JOBS_KEY.topic, JOBS_TOPIC, 1, replicas), &[]));
         }
-        if !image.has_level(QUEUE_LEVEL) {
-            return None;
-        }
         if !self.queues.are_configured(image) {
             let resources = self.queues.groups.iter().map(configure).collect();
             return Some(Ask::AlterConfigs(AlterConfigs { resources, validate_only: false }));
@@ -152,7 +149,7 @@ impl World {
     }
 
     fn set_up_receivers(&mut self) -> Option<Ask> {
-        let image = Some(self.controller.image()).filter(|it| it.has_level(JOB_LEVEL))?;
+        let image = self.controller.image();
         if !self.controller.has_topic(MESSAGES) {
             let topic = (MESSAGES_KEY.topic, MESSAGES, 1, self.options.replica_count);
             return Some(create_with(topic, &[("retention.ms", "-1"), ("retention.bytes", "-1")]));
@@ -206,7 +203,7 @@ impl World {
         &self,
         check: impl Fn(&Ledger, &Rules, &Log, &BTreeSet<u64>) -> Checked,
     ) -> Checked {
-        if !self.options.workload.queues || !self.controller.image().has_level(QUEUE_LEVEL) {
+        if !self.options.workload.queues {
             return Ok(());
         }
         let dead_letters = self.read_log(DEAD_KEY)?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use synod_cluster::metadata::{JOB_LEVEL, TopicId, is_internal};
+use synod_cluster::metadata::{TopicId, is_internal};
 use synod_queues::queues::{
     Ack, AckKind, Acquired, Action, Change, Fetch, FetchLimits, Fetched, QueueError, QueueRequest,
     Update, Worker,
@@ -159,7 +159,7 @@ impl<'a> Partitions<'a> {
     /// Sends acknowledgements to the partition's new leader, which has the locks. Kafka's clients
     /// would drop them.
     async fn forward(&self, (topic, index): PartitionId, acks: Vec<Ack>) -> Result<(), QueueError> {
-        if !self.context.image().has_level(JOB_LEVEL) || self.context.is_redirected() {
+        if self.context.is_redirected() {
             return Err(QueueError::NotLeader);
         }
         let Member { group, id: member } = self.member.clone();
