@@ -14,7 +14,6 @@ mod context;
 mod fetch_sessions;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzz;
-pub mod gateway;
 mod handles;
 mod health;
 pub mod http;
@@ -44,6 +43,7 @@ mod timeline;
 
 pub use api::groups::topic_regex::compile as compile_name_regex;
 pub use api::operations::operation_names;
+pub use api::queues::gateway;
 pub use clock::add_delay_switch;
 pub use peers::{Dialer, dialer_of};
 pub use random::{random_id, random_topic_id};

@@ -67,10 +67,10 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::spawn;
 use tokio::sync::{mpsc, watch};
 
+use crate::api::queues::gateway::{Gateway, Service};
 use crate::broker::{Broker, BrokerParts};
 use crate::clients::accept_loop;
 use crate::connection_slots::ConnectionSlots;
-use crate::gateway::{Gateway, Service};
 use crate::handles::controller::ControllerHandle;
 use crate::handles::image::ImagePublisher;
 use crate::handles::shard::ShardHandle;

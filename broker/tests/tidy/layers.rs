@@ -137,7 +137,7 @@ const MODULES: &[(&str, &[&str])] = &[
             "context kv_leader",
             "api",
             "clients",
-            "gateway kv registry",
+            "kv registry",
             "run simulation",
         ],
     ),

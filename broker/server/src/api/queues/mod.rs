@@ -1,12 +1,25 @@
-//! Queue operations that need no share session. Any broker serves them, by calling the leaders.
+//! The server's queue code. Any broker serves these operations, by calling the leaders, whose own
+//! logic is in [`synod_queues`]. Share sessions belong to Kafka's fetch path, in `api::records`.
+//!
+//! | module | job |
+//! |---|---|
+//! | `definitions`, `deletion` | create, change, delete and restore a queue |
+//! | `commands`, `reports` | the command line's other requests |
+//! | `gateway` | send, receive and settle jobs for the HTTP and SQS APIs |
+//! | `maintenance` | migration, expiry and retention in the background |
+//! | `permissions`, `target` | who may do what, and to which topics |
+//! | `progress`, `expiry`, `ordering` | start offsets, old jobs, and the order of a key's jobs |
+//! | `leader` | calls to leaders and coordinators, repeated through a failover |
 
 pub(crate) mod commands;
 pub(crate) mod definitions;
 pub(crate) mod deletion;
-pub(crate) mod expiry;
+mod expiry;
+pub mod gateway;
 pub(crate) mod leader;
+mod maintenance;
 pub(crate) mod ordering;
 mod permissions;
-pub(crate) mod progress;
-pub(crate) mod reports;
+mod progress;
+mod reports;
 pub(crate) mod target;

@@ -5,10 +5,7 @@
 
 mod admin;
 mod appender;
-mod default_retention;
-mod holds;
 mod ids;
-mod maintenance;
 mod moves;
 mod port;
 mod receive;
@@ -26,6 +23,7 @@ use session::{Interface, Shared};
 pub use synod_cluster::metadata::queue::{MoveStatus, MoveTask, QueueImage};
 use synod_wire::jobs::JobsOf;
 
+use super::maintenance;
 use crate::broker::Broker;
 use crate::http::Health;
 use crate::security::Listener;
@@ -63,8 +61,7 @@ impl Gateway {
     /// Does the background work for queues, and applies the default retention. It never returns,
     /// and may be dropped at any time.
     pub(crate) async fn maintain(&self) {
-        let broker = &self.0.broker;
-        tokio::join!(maintenance::run(broker), default_retention::run(broker), moves::run(&self.0));
+        tokio::join!(maintenance::run(&self.0.broker), moves::run(&self.0));
     }
 
     /// Ends the long polls, rejects new operations, and waits for the others.
