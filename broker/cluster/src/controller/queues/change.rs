@@ -83,36 +83,40 @@ fn created(
     image: &MetadataImage,
 ) -> Result<QueueImage, AdminError> {
     let has_topic =
-        |queue: &Arc<QueueImage>| queue.topics.iter().any(|it| image.topic(it).is_some());
+        |queue: &Arc<QueueImage>| queue.topics.iter().any(|name| image.topic(name).is_some());
     if creation.is_exclusive && image.find_queue(name).as_ref().is_some_and(has_topic) {
         return Err(AdminError::new(AdminErrorKind::TopicExists, format!("Queue {name} exists.")));
     }
     let mut queue = match image.queue(name) {
         Some(queue) => QueueImage::clone(queue),
-        None => {
-            let mut queue = image
-                .implied_queue(name, BTreeSet::new())
-                .filter(|_| !image.is_implied_dead_letter_queue(name))
-                .unwrap_or_else(|| {
-                    let is_left = image.deleted_queue(name).is_some_and(|it| it.has_left_configs);
-                    let kept = Some(image.group_configs(name))
-                        .filter(|_| !(is_left && creation.is_exclusive));
-                    QueueImage::new(name, BTreeSet::new(), kept.cloned().unwrap_or_default())
-                });
-            queue.owned.extend(image.deleted_queue(name).iter().flat_map(|it| &it.queue.owned));
-            queue.settings.entry(ACQUIRE_MODE.into()).or_insert_with(|| "record_limit".into());
-            queue
-        }
+        None => first_definition(name, creation, image),
     };
     queue.topics.extend(creation.topics.iter().cloned());
     queue.owned.retain(|id| image.stored_topic(*id).is_some());
     if !(1..=MAX_TOPIC_COUNT).contains(&queue.topics.len()) {
         return Err(invalid(format!("A queue has 1 to {MAX_TOPIC_COUNT} topics.")));
     }
-    if let Some(topic) = creation.topics.iter().find(|it| is_internal(it)) {
+    if let Some(topic) = creation.topics.iter().find(|name| is_internal(name)) {
         return Err(invalid(format!("The internal topic {topic} cannot be a queue.")));
     }
     Ok(queue)
+}
+
+/// A new queue takes over the configs of its group, and the topics that a deleted queue with its
+/// name has owned.
+fn first_definition(name: &str, creation: &Creation, image: &MetadataImage) -> QueueImage {
+    let deleted = image.deleted_queue(name);
+    let mut queue = match image.implied_queue(name, BTreeSet::new()) {
+        Some(implied) if !image.is_implied_dead_letter_queue(name) => implied,
+        // SQS's CreateQueue starts from the defaults, whatever a deleted queue has left.
+        _ if creation.is_exclusive && deleted.is_some_and(|deleted| deleted.has_left_configs) => {
+            QueueImage::new(name, BTreeSet::new(), ConfigMap::new())
+        }
+        _ => QueueImage::new(name, BTreeSet::new(), image.group_configs(name).clone()),
+    };
+    queue.owned.extend(deleted.iter().flat_map(|deleted| &deleted.queue.owned));
+    queue.settings.entry(ACQUIRE_MODE.into()).or_insert_with(|| "record_limit".into());
+    queue
 }
 
 fn edit(texts: &mut Texts, edits: &Edits) {
@@ -181,7 +185,7 @@ fn complete(queue: &mut QueueImage) -> Result<(), AdminError> {
         let message = format!("A queue whose name ends in .fifo always has {ORDERING}=key.");
         return Err(group_configs::invalid(message));
     }
-    match queue.dead_letter_topic().filter(|it| queue.topics.contains(*it)) {
+    match queue.dead_letter_topic().filter(|name| queue.topics.contains(*name)) {
         Some(topic) => {
             Err(group_configs::invalid(format!("{topic} cannot be its own dead-letter topic.")))
         }
@@ -196,18 +200,18 @@ pub(in crate::controller) fn records_for(
 ) -> Vec<MetadataRecord> {
     let name = queue.name.clone();
     queue.former_dead_letter_topics = former_dead_letter_topics(image, &queue);
-    if image.queue(&name).is_some_and(|it| **it == queue) {
+    if image.queue(&name).is_some_and(|known| **known == queue) {
         return Vec::new();
     }
     // `topic undelete --replace` still restores a queue that was deleted with its topics.
-    let deleted = image.deleted_queue(&name).filter(|it| !it.topics.is_empty()).cloned();
+    let deleted = image.deleted_queue(&name).filter(|deleted| !deleted.topics.is_empty()).cloned();
     vec![MetadataRecord::QueueChanged { name, queue: Some(queue.into()), deleted }]
 }
 
 /// A topic that no longer gets a queue's dead letters stays a part of the queue while it exists or
 /// can be restored, so that the dead letters in it are still listed, kept and redriven.
 fn former_dead_letter_topics(image: &MetadataImage, next: &QueueImage) -> BTreeSet<String> {
-    let known = image.queue(&next.name).into_iter().flat_map(|it| it.dead_letter_topics());
+    let known = image.queue(&next.name).into_iter().flat_map(|known| known.dead_letter_topics());
     let exists = |name: &str| {
         image.topic(name).is_some() || image.deleted_topics_named(name).next().is_some()
     };
@@ -234,7 +238,7 @@ impl Topics<'_> {
                 // The dead letters of a queue resume when its dead-letter queue is created again.
                 if image
                     .configured_groups()
-                    .any(|it| image.group_configs(it).get(DEAD_LETTER_TOPIC) == Some(name))
+                    .any(|group| image.group_configs(group).get(DEAD_LETTER_TOPIC) == Some(name))
                 {
                     configs.insert(DEAD_LETTERS_ENABLE.name.into(), "true".into());
                 }
@@ -260,7 +264,9 @@ impl Topics<'_> {
             None if is_named || self.creatable.contains(&name) => {
                 self.create(&name, None, [(flag.into(), "true".into())].into())?;
             }
-            Some(topic) if is_named && topic.configs.get(flag).is_none_or(|it| it != "true") => {
+            Some(topic)
+                if is_named && topic.configs.get(flag).is_none_or(|value| value != "true") =>
+            {
                 self.plan.set_topic_config(&name, flag, "true".into());
             }
             _ => {}
@@ -271,7 +277,8 @@ impl Topics<'_> {
     fn set_retention(&mut self, ms: u64) {
         let image = self.view.image;
         for topic in self.queue.topics.iter().filter_map(|name| image.topic(name)) {
-            let is_shared = image.queues_reading(&topic.name).any(|it| it.name != self.queue.name);
+            let is_shared =
+                image.queues_reading(&topic.name).any(|reader| reader.name != self.queue.name);
             let old = effective(self.view, &topic.configs, "retention.ms");
             let new = ms.to_string();
             // The default retention keeps the jobs of all queues, which no other value does.
@@ -341,14 +348,19 @@ pub(super) fn copy(
     queue.set_group_configs(changed_configs(&source.name, ConfigMap::new(), &changes, view)?);
     queue.topics = source.job_topics().take(MAX_TOPIC_COUNT).cloned().collect();
     queue.topics.iter().try_for_each(|name| validate_topic_name(name))?;
-    let letters = source.topics.iter().filter(|it| it.role == TopicRole::DeadLetters);
-    let letters = letters.filter_map(|it| image.topic(&it.name)).filter(|it| it.mirror.is_some());
-    queue.former_dead_letter_topics = letters.map(|it| it.name.to_string()).collect();
+    let letters = source.topics.iter().filter(|topic| topic.role == TopicRole::DeadLetters);
+    let letters =
+        letters.filter_map(|topic| image.topic(&topic.name)).filter(|topic| topic.mirror.is_some());
+    queue.former_dead_letter_topics = letters.map(|topic| topic.name.to_string()).collect();
     // A local topic that only has the same name is not the queue's.
-    let owned = source.topics.iter().filter(|it| it.owned && it.role != TopicRole::Delayed);
-    let owned = owned.filter_map(|it| image.topic(&it.name));
-    let was_owned = |topic| image.queue(&source.name).is_some_and(|it| it.owns(topic));
-    queue.owned = owned.filter(|it| it.mirror.is_some() || was_owned(it)).map(|it| it.id).collect();
-    queue.moves = image.queue(&source.name).map(|it| it.moves.clone()).unwrap_or_default();
+    let owned =
+        source.topics.iter().filter(|topic| topic.owned && topic.role != TopicRole::Delayed);
+    let owned = owned.filter_map(|topic| image.topic(&topic.name));
+    let was_owned = |topic| image.queue(&source.name).is_some_and(|known| known.owns(topic));
+    queue.owned = owned
+        .filter(|topic| topic.mirror.is_some() || was_owned(topic))
+        .map(|topic| topic.id)
+        .collect();
+    queue.moves = image.queue(&source.name).map(|known| known.moves.clone()).unwrap_or_default();
     Ok(Plan::of_queue(records_for(image, queue)))
 }

@@ -41,7 +41,7 @@ pub fn deletable_topics<'a>(
     queue: &QueueImage,
     scope: DeletionScope,
 ) -> Vec<&'a Arc<TopicImage>> {
-    let own = |name: &String| image.topic(name).filter(|it| queue.owns(it));
+    let own = |name: &String| image.topic(name).filter(|topic| queue.owns(topic));
     let is_other = |other: &Arc<QueueImage>| other.name != queue.name;
     let jobs = queue.topics.iter().filter(|_| scope != DeletionScope::NoTopics).filter_map(own);
     let jobs = jobs.filter(|topic| !image.queues_reading(&topic.name).any(is_other));
@@ -50,7 +50,7 @@ pub fn deletable_topics<'a>(
     let letters = letters.filter(|topic| !image.queues_using(&topic.name).any(is_other));
     let with_delays = jobs.chain(letters).flat_map(|topic| {
         let delays = image.delay_topic(&topic.name);
-        [Some(topic), delays.filter(|it| !image.queues_using(&it.name).any(is_other))]
+        [Some(topic), delays.filter(|delays| !image.queues_using(&delays.name).any(is_other))]
     });
     with_delays.flatten().collect()
 }
@@ -63,7 +63,7 @@ pub(super) fn delete(
     let name = &request.name;
     let queue = image.find_queue(name).ok_or_else(|| no_queue(name))?;
     let topics =
-        Vec::from_iter(deletable_topics(image, &queue, request.scope).iter().map(|it| it.id));
+        Vec::from_iter(deletable_topics(image, &queue, request.scope).iter().map(|topic| topic.id));
     if topics != request.topics {
         let message = "The queue's topics have changed meanwhile; repeat the request.";
         return Err(AdminError::new(crate::metadata::AdminErrorKind::Busy, message));
@@ -121,7 +121,7 @@ pub fn restored_with(
     let name = &*image.deleted_topic(topic)?.name;
     let deleted = image
         .deleted_queues()
-        .find(|it| it.topics.contains(&topic) && it.queue.topics.contains(name))?;
+        .find(|deleted| deleted.topics.contains(&topic) && deleted.queue.topics.contains(name))?;
     let is_replaced = |live: &Arc<QueueImage>| replaced.is_some_and(|id| live.owned.contains(&id));
     image.queue(&deleted.queue.name).is_none_or(is_replaced).then_some(deleted)
 }
@@ -144,7 +144,7 @@ pub(in crate::controller) fn expirations<'a>(
         context.now.expiry_ms().saturating_sub(retention_ms.try_into().unwrap_or(i64::MAX));
     let mut excess = image.deleted_queues_size().saturating_sub(TOTAL_SIZE);
     let mut all = Vec::from_iter(image.deleted_queues());
-    all.sort_by_key(|it| it.deleted_ms);
+    all.sort_by_key(|deleted| deleted.deleted_ms);
     all.into_iter().filter_map(move |deleted| {
         let mut topics = deleted.topics.iter().chain(deleted.progress.keys());
         let has_topic = topics.any(|id| image.stored_topic(*id).is_some());

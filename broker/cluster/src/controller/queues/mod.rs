@@ -67,7 +67,7 @@ pub(super) fn handle(
 /// Whether a request would succeed without any effect.
 #[must_use]
 pub fn is_done(request: &QueueRequest, view: &ConfigView<'_>) -> bool {
-    plan(request, view, 0).is_ok_and(|it| it == Plan::default())
+    plan(request, view, 0).is_ok_and(|plan| plan == Plan::default())
 }
 
 impl QueueRequest {

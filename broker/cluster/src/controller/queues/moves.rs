@@ -31,7 +31,7 @@ pub(super) fn change(
     image: &MetadataImage,
 ) -> Result<Plan, AdminError> {
     let mut queue = QueueImage::clone(image.queue(name).ok_or_else(|| no_queue(name))?);
-    let active = queue.moves.first_mut().filter(|it| it.status.is_active());
+    let active = queue.moves.first_mut().filter(|task| task.status.is_active());
     match (request, active) {
         (MoveRequest::Start(_), Some(_)) => {
             return Err(invalid("The queue already has a running task."));

@@ -1,13 +1,15 @@
-//! The records of queues in snapshots, after their deletion, and in older clusters.
+//! The records of queues in snapshots and after their deletion, and the decisions about them.
 
 use synod_wire::queues::{Creation, DeletionScope, QueueChange};
 
 use super::*;
-use crate::controller::queues::{QueueDeletion, QueueRequest, deletable_topics, handle};
+use crate::controller::queues::{
+    MoveRequest, QueueDeletion, QueueRequest, deletable_topics, handle,
+};
 use crate::controller::undelete::Purger;
 use crate::kafka_config::ShareSettings;
 use crate::metadata::BASE_LEVEL;
-use crate::metadata::queue::Progress;
+use crate::metadata::queue::{MoveStatus, MoveTask, Progress};
 use crate::metadata::queue_configs::{BACKOFF, DEAD_LETTER_TOPIC, ISOLATION};
 use crate::state_log::StateMachine;
 
@@ -158,4 +160,112 @@ fn former_dead_letter_topics_stay_a_part_of_their_queue() {
     }
     cluster.delete_queue("jobs", DeletionScope::AllTopics);
     assert_eq!(cluster.image.topics().count(), 0);
+}
+
+#[test]
+fn deletion_takes_only_the_own_topics_of_its_scope_that_no_other_queue_uses() {
+    use DeletionScope::{AllTopics, JobTopics, NoTopics};
+    for (scope, other_topic, expected) in [
+        (NoTopics, None, ""),
+        (JobTopics, None, "jobs jobs.delayed"),
+        (AllTopics, None, "jobs jobs.delayed dlq.jobs"),
+        (AllTopics, Some("jobs"), "dlq.jobs"),
+        (AllTopics, Some("dlq.jobs"), "jobs jobs.delayed"),
+    ] {
+        let mut cluster = cluster(LEVEL);
+        cluster.create_queue("jobs");
+        if let Some(topic) = other_topic {
+            cluster.try_creation("other", &[topic], &[]).unwrap();
+            let other = cluster.image.queue("other").unwrap();
+            assert!(deletable_topics(&cluster.image, other, scope).is_empty(), "it owns none");
+        }
+        let topics = deletable_topics(&cluster.image, cluster.image.queue("jobs").unwrap(), scope);
+        let names = Vec::from_iter(topics.iter().map(|topic| &*topic.name));
+        assert_eq!(names.join(" "), expected, "{scope:?} {other_topic:?}");
+    }
+}
+
+#[test]
+fn definition_that_would_lose_or_reorder_jobs_is_rejected() {
+    for (name, topics, setting, reason) in [
+        ("q", &[][..], None, "1 to 1000 topics"),
+        ("q", &["__consumer_offsets"], None, "cannot be a queue"),
+        ("q", &["missing"], None, "does not exist"),
+        ("q", &["t"], Some((DEAD_LETTER_TOPIC, "t")), "its own dead-letter topic"),
+        ("q.fifo", &["t"], Some(("share.ordering", "none")), "always has share.ordering=key"),
+        ("q", &["t"], Some(("sqs.tags", "[]")), "must be a JSON object"),
+    ] {
+        let mut cluster = cluster(LEVEL).with_topic("t", 1);
+        let error = cluster.try_creation(name, topics, setting.as_slice()).unwrap_err();
+        assert!(error.contains(reason), "{error}");
+        assert_eq!(cluster.try_creation(name, &["t"], &[]), Ok(()));
+    }
+}
+
+#[test]
+fn queue_has_one_active_move_task_and_only_that_one_changes() {
+    let start = |id: &str| {
+        MoveRequest::Start(MoveTask {
+            id: id.into(),
+            destination: None,
+            rate: None,
+            user: "u".into(),
+            host: [127, 0, 0, 1].into(),
+            started_ms: 0,
+            total_count: 9,
+            moved_count: 0,
+            status: MoveStatus::Running,
+        })
+    };
+    let cancel = |id: &str| MoveRequest::Cancel { id: id.into() };
+    let report = |moved_count, status| MoveRequest::Report { id: "a".into(), moved_count, status };
+    let mut cluster = cluster(LEVEL);
+    cluster.create_queue("jobs");
+    for (request, expected) in [
+        (cancel("a"), None),
+        (start("a"), Some((0, MoveStatus::Running))),
+        (start("b"), None),
+        (report(5, None), Some((5, MoveStatus::Running))),
+        (report(2, None), Some((5, MoveStatus::Running))),
+        (cancel("b"), None),
+        (cancel("a"), Some((5, MoveStatus::Cancelling))),
+        (report(6, Some(MoveStatus::Cancelled)), Some((6, MoveStatus::Cancelled))),
+        (report(7, None), None),
+        (start("b"), Some((0, MoveStatus::Running))),
+    ] {
+        let request = QueueRequest::Move("jobs".into(), request);
+        let newest = handle(&cluster.image, &request, &cluster.context).ok().map(|records| {
+            cluster.take(records);
+            let task = &cluster.image.queue("jobs").unwrap().moves[0];
+            (task.moved_count, task.status.clone())
+        });
+        assert_eq!(newest, expected, "{request:?}");
+    }
+}
+
+impl Cluster {
+    /// Creates a queue on topics that it may not create.
+    fn try_creation(
+        &mut self,
+        name: &str,
+        topics: &[&str],
+        settings: &[(&str, &str)],
+    ) -> Result<(), String> {
+        let topics = topics.iter().map(ToString::to_string).collect();
+        let change = QueueChange {
+            name: name.into(),
+            creation: Some(Creation { topics, ..Creation::default() }),
+            settings: map(settings).into_iter().map(|(name, value)| (name, Some(value))).collect(),
+            ..QueueChange::default()
+        };
+        let request = QueueRequest::Change {
+            change: change.into(),
+            creatable: [].into(),
+            seed: self.new_id(),
+        };
+        let records =
+            handle(&self.image, &request, &self.context).map_err(|error| error.message)?;
+        self.take(records);
+        Ok(())
+    }
 }

@@ -14,6 +14,7 @@ use super::target::{CONSUME, DISCARD, INSPECT, SEND, open, partitions};
 use super::{expiry, leader};
 use crate::api::deletion_log::Requester;
 use crate::api::operations::{Request, Response};
+use crate::broker::Broker;
 use crate::context::{Context, Rights};
 
 pub(crate) async fn handle(request: Request<'_>) -> Response {
@@ -32,45 +33,49 @@ async fn run(
     header: &RequestHeader,
     command: Command,
 ) -> Result<Value, JobError> {
-    let (queue, partition, rights, change) = match command {
-        Command::PurgeQueue { queue } => return Ok(json!(purge(context, header, &queue).await?)),
-        Command::FindScheduled { topic, id } => {
-            return Ok(json!(find(context, &topic, id.into()).await?));
-        }
+    let broker = context.broker();
+    match command {
+        Command::PurgeQueue { queue } => Ok(json!(purge(context, header, &queue).await?)),
+        Command::FindScheduled { topic, id } => Ok(json!(find(context, &topic, id.into()).await?)),
         Command::ListUnfinished { queue, partition } => {
             let key = partition_of(context, &queue, partition, INSPECT)?;
-            expiry::expire(context.broker(), &queue.group, key).await?;
-            return Ok(json!(
-                leader::summary(context.broker(), &queue.group, key).await?.unfinished()
-            ));
+            expiry::expire(broker, &queue.group, key).await?;
+            let summary = leader::summary(broker, &queue.group, key).await?;
+            Ok(json!(summary.unfinished()))
         }
         Command::FinishJobs { queue, partition, offsets } => {
-            (queue, partition, DISCARD, Change::Finish(offsets))
+            let key = partition_of(context, &queue, partition, DISCARD)?;
+            let detail = format!("{}-{partition}, offsets {offsets:?}", queue.topic);
+            let logged = Requester(context, header).begin("job removal", &queue.group).of(detail);
+            let finished_count = update(broker, &queue, key, Change::Finish(offsets)).await?;
+            logged.finish(ErrorCode::NONE);
+            Ok(finished_count.into())
         }
         Command::NoteJobError { queue, partition, offset, error } => {
-            (queue, partition, CONSUME, Change::NoteError { offset, error })
+            let key = partition_of(context, &queue, partition, CONSUME)?;
+            Ok(update(broker, &queue, key, Change::NoteError { offset, error }).await?.into())
         }
         Command::AcknowledgeJobs { queue, partition, member, batches } => {
-            let (member, mut acks) = (member.into(), Vec::new());
+            let mut acks = Vec::new();
             for (first, last, kind) in batches {
                 Ack::push_batch(&mut acks, first, last, &[kind]).map_err(leader::of_queue_error)?;
             }
-            (queue, partition, CONSUME, Change::Acknowledge { member, acks, is_in_session: false })
+            let key = partition_of(context, &queue, partition, CONSUME)?;
+            let change = Change::Acknowledge { member: member.into(), acks, is_in_session: false };
+            Ok(update(broker, &queue, key, change).await?.into())
         }
-    };
-    let key = partition_of(context, &queue, partition, rights)?;
-    let logged = match &change {
-        Change::Finish(offsets) => {
-            Some(format!("{}-{partition}, offsets {offsets:?}", queue.topic))
-        }
-        _ => None,
-    };
-    let logged =
-        logged.map(|it| Requester(context, header).begin("job removal", &queue.group).of(it));
-    let updated =
-        leader::update(context.broker(), key, Update { group: queue.group.into(), change }).await?;
-    logged.into_iter().for_each(|it| it.finish(ErrorCode::NONE));
-    Ok(updated.finished_count.into())
+    }
+}
+
+/// Returns how many jobs the change has finished.
+async fn update(
+    broker: &Broker,
+    queue: &Queue,
+    key: PartitionKey,
+    change: Change,
+) -> Result<u64, JobError> {
+    let update = Update { group: queue.group.as_str().into(), change };
+    Ok(leader::update(broker, key, update).await?.finished_count)
 }
 
 fn partition_of(
@@ -90,13 +95,13 @@ pub(crate) async fn purge(
     header: &RequestHeader,
     queue: &Queue,
 ) -> Result<Purged, JobError> {
-    let (topic, broker) = (open(context, queue, DISCARD)?, context.broker());
+    let topic = open(context, queue, DISCARD)?;
+    let broker = context.broker();
     let image = context.image();
-    let is_shared = image.queues_reading(&queue.topic).any(|it| it.name != queue.group);
+    let is_shared = image.queues_reading(&queue.topic).any(|reader| reader.name != queue.group);
     let delay_topic = image.delay_topic(&queue.topic).filter(|_| !is_shared).cloned();
-    if let Some(protected) =
-        delay_topic.iter().chain([&topic]).find(|it| it.has_record_protection())
-    {
+    let mut topics = delay_topic.iter().chain([&topic]);
+    if let Some(protected) = topics.find(|topic| topic.has_record_protection()) {
         let name = &protected.name;
         return Err(JobError::Invalid(format!(
             "the records of topic {name} are protected; first run `synod topic alter {name} \
@@ -107,17 +112,16 @@ pub(crate) async fn purge(
         Requester(context, header).begin("queue purge", &queue.group).of(queue.topic.clone());
     let mut purged = Purged::default();
     // These go first, or one could become due between the two steps.
-    for key in delay_topic.iter().flat_map(|it| partitions(it)) {
+    for key in delay_topic.iter().flat_map(|delays| partitions(delays)) {
         purged.delayed += leader::pending(broker, key, None).await?;
         let end = leader::offsets(broker, key).await?.end;
         leader::repeat(broker, key, || Trim(end), leader::ready).await?;
     }
     let finish = async |key| {
-        let change = Change::Finish(0..leader::offsets(broker, key).await?.end);
-        leader::update(broker, key, Update { group: queue.group.as_str().into(), change }).await
+        let end = leader::offsets(broker, key).await?.end;
+        update(broker, queue, key, Change::Finish(0..end)).await
     };
-    let updates = try_join_all(partitions(&topic).map(finish)).await?;
-    purged.jobs = updates.iter().map(|it| it.finished_count).sum();
+    purged.jobs = try_join_all(partitions(&topic).map(finish)).await?.iter().sum();
     logged.finish(ErrorCode::NONE);
     Ok(purged)
 }

@@ -3,8 +3,9 @@
 use serde_json::{Value, json};
 use synod_cluster::controller::Ask;
 use synod_cluster::controller::queues::QueueRequest;
+use synod_cluster::kafka_config::OffsetReset;
 use synod_cluster::kafka_config::group_config_table::{MAX_AGE, OFFSET_RESET};
-use synod_cluster::metadata::AdminError;
+use synod_cluster::metadata::{AdminError, MetadataImage};
 use synod_cluster::text::shown;
 use synod_groups::groups::partition_state::GroupUse;
 use synod_wire::jobs::JobError;
@@ -69,43 +70,57 @@ pub(crate) async fn change(
     if change.validate_only {
         return submit(broker, request(true)).await.map(|()| false);
     }
-    let reset = match change.settings.get(OFFSET_RESET) {
-        Some(value) => value.as_deref(),
-        None => image.group_configs(name).get(OFFSET_RESET).map(String::as_str),
-    };
+    let reset = offset_reset(&change, &image);
     let mut is_resumed = false;
-    if let Some(creation) =
-        change.creation.as_ref().filter(|it| it.topics.iter().any(|it| image.topic(it).is_some()))
+    if let Some(creation) = &change.creation
+        && creation.topics.iter().any(|topic| image.topic(topic).is_some())
     {
         // Positions in existing topics come first, so that no worker gets the wrong jobs.
         submit(broker, request(true)).await?;
-        if let Some(deleted) = image.deleted_queue(name).filter(|_| is_new) {
+        if is_new && let Some(deleted) = image.deleted_queue(name) {
             let is_used = |topic: &str| creation.topics.contains(topic);
             is_resumed = progress::restore(broker, deleted, is_used, creation.is_exclusive).await?;
         }
         progress::start(broker, name, &creation.topics, reset).await?;
     }
-    if let Some(queue) = image.queue(name).filter(|_| change.settings.contains_key(MAX_AGE)) {
+    if change.settings.contains_key(MAX_AGE)
+        && let Some(queue) = image.queue(name)
+    {
         // A longer maximum age must not bring expired jobs back.
         for key in target::partitions_of(&image, queue) {
             expiry::expire(broker, name, key).await?;
         }
     }
     if let Some(creation) = &change.creation {
-        let default = context.config().num_partitions as usize;
-        let count = creation.partitions.map_or(default, |it| it.try_into().unwrap_or(0));
-        mutations::charge(context, creatable.iter().map(|_| count));
+        let partition_count = match creation.partitions {
+            Some(count) => count.try_into().unwrap_or(0),
+            None => context.config().num_partitions as usize,
+        };
+        mutations::charge(context, creatable.iter().map(|_| partition_count));
     }
-    let detail = change.retention_ms.map(|ms| format!("retention.ms of the queue: {ms}"));
-    let logged = detail.map(|it| Requester(context, header).begin("retention change", name).of(it));
+    let logged = change.retention_ms.map(|ms| {
+        let detail = format!("retention.ms of the queue: {ms}");
+        Requester(context, header).begin("retention change", name).of(detail)
+    });
     let result = submit(broker, request(false)).await;
-    logged.into_iter().for_each(|it| it.finish(code_of(&result)));
+    if let Some(logged) = logged {
+        logged.finish(code_of(&result));
+    }
     result?;
     context.carried_out().await;
     if let Some(creation) = &change.creation {
         progress::start(broker, name, creation.topics.intersection(&creatable), reset).await?;
     }
     Ok(is_resumed)
+}
+
+/// Where the queue starts in a new partition after this change.
+fn offset_reset(change: &QueueChange, image: &MetadataImage) -> OffsetReset {
+    let value = match change.settings.get(OFFSET_RESET) {
+        Some(changed) => changed.as_ref(),
+        None => image.group_configs(&change.name).get(OFFSET_RESET),
+    };
+    progress::reset_of(value)
 }
 
 /// Has the controller carry out a request.
@@ -122,4 +137,48 @@ fn rejection(error: AdminError) -> JobError {
 
 pub(crate) fn code_of<T>(result: &Result<T, JobError>) -> ErrorCode {
     result.as_ref().err().map_or(ErrorCode::NONE, JobError::code)
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_cluster::metadata::{AdminErrorKind, LEVEL, MetadataRecord};
+
+    use super::*;
+
+    #[test]
+    fn changed_offset_reset_wins_over_the_stored_one_and_the_default_is_earliest() {
+        let mut image = MetadataImage::default();
+        let configs = [(OFFSET_RESET.into(), "latest".into())].into();
+        for record in [
+            MetadataRecord::ClusterFormed { cluster_id: "c".into(), version: LEVEL },
+            MetadataRecord::GroupConfigured { group: "stored".into(), configs },
+        ] {
+            image.apply(image.end(), &record).unwrap();
+        }
+        for (name, edit, expected) in [
+            ("new", None, OffsetReset::Earliest),
+            ("new", Some(Some(" latest ")), OffsetReset::Latest),
+            ("stored", None, OffsetReset::Latest),
+            ("stored", Some(None), OffsetReset::Earliest),
+            ("stored", Some(Some("by_duration:PT1S")), OffsetReset::ByDuration { ms: 1000 }),
+        ] {
+            let edit = edit.map(|value| (OFFSET_RESET.into(), value.map(Into::into)));
+            let settings = edit.into_iter().collect();
+            let change = QueueChange { name: name.into(), settings, ..QueueChange::default() };
+            assert_eq!(offset_reset(&change, &image), expected, "{change:?}");
+        }
+    }
+
+    #[test]
+    fn client_may_repeat_a_request_only_if_the_controller_has_not_rejected_it() {
+        for (kind, is_repeatable) in [
+            (AdminErrorKind::NotController, true),
+            (AdminErrorKind::OutcomeUnknown, true),
+            (AdminErrorKind::InvalidConfig, false),
+            (AdminErrorKind::TopicExists, false),
+        ] {
+            let error = rejection(AdminError::new(kind, "reason"));
+            assert_eq!(matches!(error, JobError::Unavailable(_)), is_repeatable, "{kind:?}");
+        }
+    }
 }

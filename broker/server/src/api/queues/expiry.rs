@@ -29,16 +29,19 @@ pub(crate) async fn expire(
     let image = broker.image();
     let max_age_ms = ShareSettings::new(group, &broker.config_view(&image)).max_age_ms;
     // A mirror copies the state from its source.
-    let is_own = image.topic_by_id(TopicId::of(key)).is_some_and(|it| it.mirror_state().is_none());
+    let topic = image.topic_by_id(TopicId::of(key));
+    let is_own = topic.is_some_and(|topic| topic.mirror_state().is_none());
     if max_age_ms == 0 || !is_own {
         return Ok(());
     }
     let end = end_of_older(broker, key, max_age_ms).await?;
-    if end > leader::offsets(broker, key).await?.start
-        && leader::stored(broker, group, key).await?.is_some_and(|it| it.start_offset < end)
-    {
-        leader::update(broker, key, Update { group: group.into(), change: Change::Expire(end) })
-            .await?;
+    if end <= leader::offsets(broker, key).await?.start {
+        return Ok(());
+    }
+    let state = leader::stored(broker, group, key).await?;
+    if state.is_some_and(|state| state.start_offset < end) {
+        let update = Update { group: group.into(), change: Change::Expire(end) };
+        leader::update(broker, key, update).await?;
     }
     Ok(())
 }

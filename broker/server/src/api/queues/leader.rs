@@ -82,7 +82,7 @@ pub(crate) async fn update(
     key: PartitionKey,
     update: Update,
 ) -> Result<Updated, JobError> {
-    repeat(broker, key, || update.clone(), |it| it.map_err(of_queue_error)).await
+    repeat(broker, key, || update.clone(), |response| response.map_err(of_queue_error)).await
 }
 
 pub(crate) async fn offsets(broker: &Broker, key: PartitionKey) -> Result<Range<u64>, JobError> {
@@ -110,14 +110,11 @@ pub(crate) async fn stored(
     group: &str,
     key: PartitionKey,
 ) -> Result<Option<PartitionState>, JobError> {
-    let (topic, partition) = (TopicId::of(key), key.partition);
-    let peek = || PeekState { key: StateKey { group: group.into(), topic, partition } };
-    Ok(match broker.calls().group_coordinator(group) {
-        Some(coordinator) => {
-            repeat(broker, coordinator, peek, |it| it.map_err(unavailable)).await?
-        }
-        None => None,
-    })
+    let Some(coordinator) = broker.calls().group_coordinator(group) else { return Ok(None) };
+    let state_key =
+        StateKey { group: group.into(), topic: TopicId::of(key), partition: key.partition };
+    let peek = || PeekState { key: state_key.clone() };
+    repeat(broker, coordinator, peek, |response| response.map_err(unavailable)).await
 }
 
 /// Without a stored state, all records are unfinished.
@@ -130,4 +127,26 @@ pub(crate) async fn summary(
     let summary =
         Summary::new(&state.unwrap_or_default(), offsets(broker, key).await?, clock::now());
     summary.ok_or_else(|| unavailable("cannot decode the queue's state; reset its offsets"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_errors_that_a_failover_or_time_can_end_are_repeated() {
+        for (error, is_repeated) in [
+            (QueueError::NotLeader, true),
+            (QueueError::Reset, true),
+            (QueueError::TimedOut, true),
+            (QueueError::Storage, true),
+            (QueueError::MemoryLimit, false),
+            (QueueError::InvalidRecordState, false),
+            (QueueError::InvalidRequest, false),
+            (QueueError::WrongGroupType, false),
+        ] {
+            let converted = of_queue_error(error);
+            assert_eq!(matches!(converted, JobError::Unavailable(_)), is_repeated, "{converted}");
+        }
+    }
 }

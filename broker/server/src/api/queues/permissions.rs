@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use synod_cluster::kafka_config::group_config_table::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
 use synod_cluster::kafka_config::topic_config_table::DEAD_LETTERS_ENABLE;
+use synod_cluster::metadata::queue::QueueImage;
 use synod_wire::jobs::JobError;
 use synod_wire::queues::{Creation, QueueChange, default_dead_letter_topic};
 use synod_wire::schedule::TARGET;
@@ -45,50 +46,92 @@ pub(super) async fn check_change(
         topics.extend(creation.topics.iter().cloned());
     }
     if change.retention_ms.is_some() {
-        topics.iter().try_for_each(|it| check(context, &[(AlterConfigs, Topic)], it))?;
-    }
-    let new_value =
-        |name| change.settings.get(name)?.as_deref().map(str::trim).filter(|it| !it.is_empty());
-    let is_reset = change.settings.contains_key(DEAD_LETTER_TOPIC);
-    let kept = queue.dead_letter_topic().map(String::as_str).filter(|_| !is_reset);
-    let Some(target) = new_value(DEAD_LETTER_TOPIC).or(kept) else { return Ok(creatable) };
-    let is_own = image
-        .topic(target)
-        .map_or(target == default_dead_letter_topic(&change.name), |it| queue.owns(it));
-    if is_reset
-        || new_value(DEAD_LETTER_COPY).is_some_and(|it| it != "false")
-        || topics != queue.topics
-    {
-        let needs = |code| JobError::Rejected(code, DEAD_LETTERS_NEED.into());
-        if !is_own {
-            check(context, &[(Write, Topic)], target).map_err(|it| needs(it.code()))?;
+        for topic in &topics {
+            check(context, &[(AlterConfigs, Topic)], topic)?;
         }
-        topics
-            .iter()
-            .try_for_each(|it| check(context, &[(Read, Topic)], it))
-            .map_err(|it| needs(it.code()))?;
-        let checked = check_copied_topics(context, &change.name).await;
-        checked.map_err(|(code, message)| {
-            JobError::Rejected(code, message.unwrap_or_default().into())
-        })?;
     }
-    let is_enabled = |value: &String| value == "true";
-    match image.topic(target) {
-        None if is_own => drop(creatable.insert(target.into())),
-        None if is_reset => {
+    let Some(target) = dead_letter_topic(change, &queue) else { return Ok(creatable) };
+    let is_named = change.settings.contains_key(DEAD_LETTER_TOPIC);
+    let existing = image.topic(target);
+    let is_own = match existing {
+        Some(topic) => queue.owns(topic),
+        None => target == default_dead_letter_topic(&change.name),
+    };
+    let enables_copies = new_value(change, DEAD_LETTER_COPY).is_some_and(|value| value != "false");
+    if is_named || enables_copies || topics != queue.topics {
+        let foreign_target = (!is_own).then_some(target);
+        check_copying(context, &change.name, &topics, foreign_target).await?;
+    }
+    let takes_dead_letters = existing.map(|topic| {
+        topic.configs.get(DEAD_LETTERS_ENABLE.name).is_some_and(|value| value == "true")
+    });
+    match Preparation::of(takes_dead_letters, is_own, is_named) {
+        Preparation::None => {}
+        Preparation::CreateHelper => drop(creatable.insert(target.into())),
+        Preparation::Create => {
             check_mutation(context, ApiKey::CREATE_TOPICS, target)?;
             creatable.insert(target.into());
         }
-        Some(topic)
-            if is_reset
-                && !is_own
-                && !topic.configs.get(DEAD_LETTERS_ENABLE.name).is_some_and(is_enabled) =>
-        {
-            check(context, &[(AlterConfigs, Topic)], target)?;
-        }
-        _ => {}
+        Preparation::Enable => check(context, &[(AlterConfigs, Topic)], target)?,
     }
     Ok(creatable)
+}
+
+/// The value that a change gives a setting. A blank one unsets it.
+fn new_value<'a>(change: &'a QueueChange, setting: &str) -> Option<&'a str> {
+    let value = change.settings.get(setting)?.as_deref()?.trim();
+    (!value.is_empty()).then_some(value)
+}
+
+/// The queue's dead-letter topic after the change.
+fn dead_letter_topic<'a>(change: &'a QueueChange, queue: &'a QueueImage) -> Option<&'a str> {
+    if change.settings.contains_key(DEAD_LETTER_TOPIC) {
+        new_value(change, DEAD_LETTER_TOPIC)
+    } else {
+        queue.dead_letter_topic().map(String::as_str)
+    }
+}
+
+/// The broker writes dead letters on the client's behalf, so the client must be allowed to.
+async fn check_copying(
+    context: &Context,
+    group: &str,
+    sources: &BTreeSet<String>,
+    foreign_target: Option<&str>,
+) -> Result<(), JobError> {
+    let explain = |denial: JobError| JobError::Rejected(denial.code(), DEAD_LETTERS_NEED.into());
+    if let Some(target) = foreign_target {
+        check(context, &[(Write, Topic)], target).map_err(explain)?;
+    }
+    for source in sources {
+        check(context, &[(Read, Topic)], source).map_err(explain)?;
+    }
+    let checked = check_copied_topics(context, group).await;
+    checked.map_err(|(code, message)| JobError::Rejected(code, message.unwrap_or_default().into()))
+}
+
+/// What a change does to the dead-letter topic that needs a permission, or a place in `creatable`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Preparation {
+    None,
+    /// Creates the queue's own topic, which needs no permission.
+    CreateHelper,
+    Create,
+    /// Opens another's topic for dead letters.
+    Enable,
+}
+
+impl Preparation {
+    /// `takes_dead_letters` is `None` if the topic does not exist. Only a change that names a topic
+    /// touches one that is not the queue's own.
+    fn of(takes_dead_letters: Option<bool>, is_own: bool, is_named: bool) -> Preparation {
+        match takes_dead_letters {
+            None if is_own => Preparation::CreateHelper,
+            None if is_named => Preparation::Create,
+            Some(false) if is_named && !is_own => Preparation::Enable,
+            _ => Preparation::None,
+        }
+    }
 }
 
 /// A client that may not write to a topic gets no topic for its delayed jobs. The first delayed
@@ -101,7 +144,8 @@ fn check_creation(
     if creation.topic_configs.contains_key(TARGET) {
         return Err(JobError::Invalid(format!("a queue's new topic cannot have {TARGET}")));
     }
-    let (image, mut creatable) = (context.image(), BTreeSet::new());
+    let image = context.image();
+    let mut creatable = BTreeSet::new();
     for topic in &creation.topics {
         if image.topic(topic).is_none() {
             check_mutation(context, ApiKey::CREATE_TOPICS, topic)?;
@@ -114,4 +158,44 @@ fn check_creation(
         creation.with_delays &= context.may_also(Write, Topic, topic);
     }
     Ok(creatable)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_named_dead_letter_topic_of_another_owner_needs_a_permission() {
+        let [own, foreign] = [true, false];
+        let [named, kept] = [true, false];
+        for (takes_dead_letters, is_own, is_named, expected) in [
+            (None, own, named, Preparation::CreateHelper),
+            (None, own, kept, Preparation::CreateHelper),
+            (None, foreign, named, Preparation::Create),
+            (None, foreign, kept, Preparation::None),
+            (Some(false), foreign, named, Preparation::Enable),
+            (Some(false), foreign, kept, Preparation::None),
+            (Some(false), own, named, Preparation::None),
+            (Some(true), foreign, named, Preparation::None),
+        ] {
+            let found = Preparation::of(takes_dead_letters, is_own, is_named);
+            assert_eq!(found, expected, "{takes_dead_letters:?} {is_own} {is_named}");
+        }
+    }
+
+    #[test]
+    fn change_keeps_replaces_or_unsets_the_dead_letter_topic() {
+        let configs = [(DEAD_LETTER_TOPIC.into(), "old".into())].into();
+        let queue = QueueImage::new("q", BTreeSet::new(), configs);
+        for (edit, expected) in [
+            (None, Some("old")),
+            (Some(Some(" new ")), Some("new")),
+            (Some(Some(" ")), None),
+            (Some(None), None),
+        ] {
+            let edit = edit.map(|value| (DEAD_LETTER_TOPIC.into(), value.map(Into::into)));
+            let change = QueueChange { settings: edit.into_iter().collect(), ..Default::default() };
+            assert_eq!(dead_letter_topic(&change, &queue), expected, "{change:?}");
+        }
+    }
 }

@@ -4,6 +4,7 @@
 //! step here can be repeated, and none makes a job run twice if the batch fails.
 
 use std::collections::BTreeMap;
+use std::iter::once;
 use std::ops::Range;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -24,27 +25,29 @@ const CONCURRENCY: usize = 64;
 /// Ranges of finished jobs that a deleted queue remembers, besides the first of each partition.
 const MAX_RANGE_COUNT: usize = 4096;
 
+/// The meaning of a queue's `share.auto.offset.reset`, whose default differs from Kafka's.
+pub(super) fn reset_of(value: Option<&String>) -> OffsetReset {
+    value.and_then(|value| OffsetReset::parse(value.trim())).unwrap_or(OffsetReset::Earliest)
+}
+
 /// Gives start offsets to the partitions without one, so that the group and its backlog are visible
-/// to Kafka's tools before a worker starts. `reset` is the queue's `share.auto.offset.reset`.
-pub(crate) async fn start(
+/// to Kafka's tools before a worker starts.
+pub(super) async fn start(
     broker: &Broker,
     group: &str,
     topics: impl IntoIterator<Item = &String>,
-    reset: Option<&str>,
+    reset: OffsetReset,
 ) -> Result<(), JobError> {
     let image = broker.image();
-    let reset =
-        &reset.and_then(|it| OffsetReset::parse(it.trim())).unwrap_or(OffsetReset::Earliest);
-    // A mirror copies the state from its source.
-    let topics = topics
-        .into_iter()
-        .filter_map(|it| image.topic(it))
-        .filter(|it| it.mirror_state().is_none());
     let mut keys = Vec::new();
-    for topic in topics {
+    for topic in topics.into_iter().filter_map(|name| image.topic(name)) {
+        // A mirror copies the state from its source.
+        if topic.mirror_state().is_some() {
+            continue;
+        }
         // A partition that was added since must not start at its end, and only the coordinator
         // knows which those are.
-        if *reset != OffsetReset::Latest || !has_started(broker, group, topic).await? {
+        if reset != OffsetReset::Latest || !has_started(broker, group, topic).await? {
             keys.extend(partitions(topic));
         }
     }
@@ -82,7 +85,8 @@ pub(super) async fn read(
 
 /// The summaries are those of all partitions of some topics, in order.
 pub(super) fn saved(summaries: &[(PartitionKey, Summary)]) -> BTreeMap<TopicId, Vec<Progress>> {
-    let (mut all, mut left) = (BTreeMap::<_, Vec<_>>::new(), MAX_RANGE_COUNT);
+    let mut all: BTreeMap<TopicId, Vec<Progress>> = BTreeMap::new();
+    let mut left = MAX_RANGE_COUNT;
     for (key, summary) in summaries {
         let mut finished = summary.finished();
         finished.truncate(1 + left);
@@ -94,21 +98,21 @@ pub(super) fn saved(summaries: &[(PartitionKey, Summary)]) -> BTreeMap<TopicId, 
 
 /// Finishes what a deleted queue had finished in the chosen topics, or with `drops_all` everything
 /// that it had. Returns whether that is anything.
-pub(crate) async fn restore(
+pub(super) async fn restore(
     broker: &Broker,
     deleted: &DeletedQueue,
     is_chosen: impl Fn(&str) -> bool,
     drops_all: bool,
 ) -> Result<bool, JobError> {
-    let (image, mut ranges) = (broker.image(), Vec::new());
-    for (id, all) in &deleted.progress {
-        let topic =
-            image.topic_by_id(*id).filter(|it| is_chosen(&it.name) && it.mirror_state().is_none());
-        for (key, progress) in topic.into_iter().flat_map(|it| partitions(it)).zip(all) {
-            ranges.push((key, 0..if drops_all { progress.end } else { 0 }));
-            ranges.extend(
-                progress.finished.iter().filter(|_| !drops_all).map(|it| (key, it.clone())),
-            );
+    let image = broker.image();
+    let mut ranges = Vec::new();
+    for (id, saved) in &deleted.progress {
+        let Some(topic) = image.topic_by_id(*id) else { continue };
+        if !is_chosen(&topic.name) || topic.mirror_state().is_some() {
+            continue;
+        }
+        for (key, progress) in partitions(topic).zip(saved) {
+            ranges.extend(to_finish(progress, drops_all).into_iter().map(|offsets| (key, offsets)));
         }
     }
     let has_any = ranges.iter().any(|(_, offsets)| !offsets.is_empty());
@@ -118,7 +122,16 @@ pub(crate) async fn restore(
     Ok(has_any)
 }
 
-pub(super) async fn finish(
+/// There is always a range, since even an empty one gives the partition its start offset.
+fn to_finish(progress: &Progress, drops_all: bool) -> Vec<Range<u64>> {
+    if drops_all {
+        once(0..progress.end).collect()
+    } else {
+        once(0..0).chain(progress.finished.iter().cloned()).collect()
+    }
+}
+
+async fn finish(
     broker: &Broker,
     group: &str,
     key: PartitionKey,
@@ -126,4 +139,26 @@ pub(super) async fn finish(
 ) -> Result<(), JobError> {
     let update = Update { group: group.into(), change: Change::Finish(offsets) };
     leader::update(broker, key, update).await.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn successor_skips_the_finished_jobs_or_all_that_the_deleted_queue_had() {
+        let started = Progress { finished: vec![0..3, 5..6], end: 9 };
+        for (progress, drops_all, expected) in [
+            (&started, false, &[(0, 0), (0, 3), (5, 6)][..]),
+            (&started, true, &[(0, 9)]),
+            (&Progress::default(), false, &[(0, 0)]),
+            (&Progress::default(), true, &[(0, 0)]),
+        ] {
+            let ranges = to_finish(progress, drops_all);
+            assert_eq!(
+                Vec::from_iter(ranges.iter().map(|range| (range.start, range.end))),
+                expected
+            );
+        }
+    }
 }

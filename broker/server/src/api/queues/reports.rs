@@ -23,30 +23,36 @@ pub(super) async fn describe(
         if !topics.any(|topic| context.may_also(Write, Topic, topic)) {
             check(context, &[(Describe, Group)], &name)?;
         }
-        return Ok(Vec::from_iter(image.queue(&name).map(|it| description(context, &image, it))));
+        return Ok(Vec::from_iter(
+            image.queue(&name).map(|queue| description(context, &image, queue)),
+        ));
     }
     let context = context.clone();
     let all = listing::build(image.partition_count(), move || {
-        let visible = image.queues().filter(|it| context.may_also(Describe, Group, &it.name));
-        visible.map(|it| description(&context, &image, it)).collect()
+        let visible = image.queues().filter(|queue| context.may_also(Describe, Group, &queue.name));
+        visible.map(|queue| description(&context, &image, queue)).collect()
     });
     Ok(all.await)
 }
 
 fn description(context: &Context, image: &MetadataImage, queue: &QueueImage) -> QueueDescription {
-    let owns = |name: &str| image.topic(name).is_some_and(|it| queue.owns(it));
-    let topic = |name: &str, role, owned| QueueTopic { name: name.into(), role, owned };
+    let owns = |name: &str| image.topic(name).is_some_and(|topic| queue.owns(topic));
     let mut topics = Vec::new();
+    let mut add = |name: &str, role, owned| {
+        if context.may_describe(name) {
+            topics.push(QueueTopic { name: name.into(), role, owned });
+        }
+    };
     for name in &queue.topics {
-        topics.push(topic(name, TopicRole::Jobs, owns(name)));
-        topics.extend(
-            image.delay_topic(name).map(|it| topic(&it.name, TopicRole::Delayed, owns(name))),
-        );
+        add(name, TopicRole::Jobs, owns(name));
+        if let Some(delays) = image.delay_topic(name) {
+            add(&delays.name, TopicRole::Delayed, owns(name));
+        }
     }
-    let former = queue.former_dead_letter_topics.iter().filter(|it| image.topic(it).is_some());
-    let letters = former.chain(queue.dead_letter_topic());
-    topics.extend(letters.map(|it| topic(it, TopicRole::DeadLetters, owns(it))));
-    topics.retain(|it| context.may_describe(&it.name));
+    let former = queue.former_dead_letter_topics.iter().filter(|name| image.topic(name).is_some());
+    for name in former.chain(queue.dead_letter_topic()) {
+        add(name, TopicRole::DeadLetters, owns(name));
+    }
     let shows_tags = context.may_also(DescribeConfigs, Group, &queue.name);
     let tags = if shows_tags { queue.tags.clone() } else { Default::default() };
     QueueDescription { name: queue.name.clone(), kind: queue.kind, topics, tags }
@@ -55,6 +61,6 @@ fn description(context: &Context, image: &MetadataImage, queue: &QueueImage) -> 
 /// Those that have used this broker.
 pub(super) fn workers(context: &Context) -> Vec<RecentWorker> {
     let mut all = context.broker().recent_workers().list();
-    all.retain(|it| context.may_also(Describe, Group, &it.queue));
+    all.retain(|worker| context.may_also(Describe, Group, &worker.queue));
     all
 }

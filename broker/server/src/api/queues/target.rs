@@ -38,7 +38,7 @@ pub(crate) fn open(
         return Err(JobError::Invalid(RESERVED.into()));
     }
     let image = context.image();
-    let topic = image.topic(&queue.topic).filter(|it| !it.partitions.is_empty());
+    let topic = image.topic(&queue.topic).filter(|topic| !topic.partitions.is_empty());
     topic.cloned().ok_or_else(|| JobError::NoQueue(queue.group.chars().take(256).collect()))
 }
 
@@ -52,10 +52,33 @@ pub(super) fn check_name(name: &str) -> Result<(), JobError> {
 
 /// The partitions of all job topics, in order.
 pub(crate) fn partitions_of(image: &MetadataImage, queue: &QueueImage) -> Vec<PartitionKey> {
-    queue.topics.iter().filter_map(|name| image.topic(name)).flat_map(|it| partitions(it)).collect()
+    let topics = queue.topics.iter().filter_map(|name| image.topic(name));
+    topics.flat_map(|topic| partitions(topic)).collect()
 }
 
 pub(crate) fn partitions(topic: &TopicImage) -> impl Iterator<Item = PartitionKey> + use<> {
     let id = topic.id;
     (0..topic.partitions.len() as u32).map(move |index| id.partition(index))
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_groups::groups::partition_state::SCHEDULE_GROUP;
+
+    use super::*;
+
+    #[test]
+    fn name_is_neither_empty_nor_too_long_nor_the_schedulers() {
+        let longest = "x".repeat(GROUP_SIZE);
+        let too_long = "x".repeat(GROUP_SIZE + 1);
+        for (name, is_valid) in [
+            ("mail", true),
+            (&longest, true),
+            (&too_long, false),
+            ("", false),
+            (SCHEDULE_GROUP, false),
+        ] {
+            assert_eq!(check_name(name).is_ok(), is_valid, "{name}");
+        }
+    }
 }

@@ -56,14 +56,9 @@ impl Session {
                     "The source must be the dead-letter queue of a queue.".into(),
                 ));
             }
-            match destination {
-                Some(name) if name == queue.name || is_fifo(name) != is_fifo(&queue.name) => {
-                    return Err(JobError::Invalid(
-                        "The destination must be another queue of the same type.".into(),
-                    ));
-                }
-                Some(name) => drop(self.find(&Queue::named(name), SEND).await?),
-                None => {}
+            if let Some(name) = destination {
+                check_destination(&queue.name, name)?;
+                self.find(&Queue::named(name), SEND).await?;
             }
             self.adopt(&queue).await?;
             let counts = self.counts(source).await?;
@@ -99,6 +94,19 @@ impl Session {
     async fn change_move(&self, queue: &str, request: MoveRequest) -> Result<(), JobError> {
         submit(&self.shared.broker, QueueRequest::Move(queue.into(), request)).await
     }
+}
+
+fn check_destination(source: &str, destination: &str) -> Result<(), JobError> {
+    if destination == source || is_fifo(destination) != is_fifo(source) {
+        let message = "The destination must be another queue of the same type.";
+        return Err(JobError::Invalid(message.into()));
+    }
+    Ok(())
+}
+
+/// The most messages of a task's next batch.
+fn batch_count(left_count: u64, rate: Option<u64>) -> u16 {
+    left_count.min(BATCH_COUNT).min(rate.unwrap_or(u64::MAX)) as u16
 }
 
 pub(super) async fn run(shared: &Arc<Shared>) {
@@ -186,8 +194,8 @@ impl Runner {
             }
         }
         if let Some(rate) = self.task.rate {
-            let batch_count = self.task.moved_count - before;
-            sleep_until(began + Duration::from_millis(1000 * batch_count / rate)).await;
+            let moved_count = self.task.moved_count - before;
+            sleep_until(began + Duration::from_millis(1000 * moved_count / rate)).await;
         }
         None
     }
@@ -195,7 +203,7 @@ impl Runner {
     /// Returns whether nothing is left to move.
     async fn move_batch(&mut self) -> Result<bool, JobError> {
         let left = self.task.total_count.saturating_sub(self.task.moved_count);
-        let max_count = left.min(BATCH_COUNT).min(self.task.rate.unwrap_or(u64::MAX)) as u16;
+        let max_count = batch_count(left, self.task.rate);
         if max_count == 0 {
             return Ok(true);
         }
@@ -275,6 +283,33 @@ impl Runner {
             headers: record.headers.into_iter().filter(|(name, _)| is_kept(name)).collect(),
             delay_ms: 0,
             deduplication_id: is_fifo(&destination.group).then_some(id),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn destination_is_another_queue_of_the_same_type() {
+        for (source, destination, is_valid) in [
+            ("dead", "mail", true),
+            ("dead.fifo", "pay.fifo", true),
+            ("dead", "dead", false),
+            ("dead", "pay.fifo", false),
+            ("dead.fifo", "mail", false),
+        ] {
+            assert_eq!(check_destination(source, destination).is_ok(), is_valid, "{destination}");
+        }
+    }
+
+    #[test]
+    fn batch_exceeds_neither_the_rest_nor_the_rate_of_a_second() {
+        for (left_count, rate, expected) in
+            [(1000, None, 100), (1000, Some(5), 5), (3, Some(5), 3), (0, None, 0)]
+        {
+            assert_eq!(batch_count(left_count, rate), expected, "{left_count} {rate:?}");
         }
     }
 }

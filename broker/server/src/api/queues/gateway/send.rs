@@ -162,11 +162,8 @@ fn prepare(
     let mut add_header =
         |name, value: String| job.headers.push((Str::from_static(name), Some(value.into())));
     add_header(ADDRESS, queue.address());
-    match job.deduplication_id.clone() {
-        Some(id) if queue.group == queue.topic => add_header(DEDUPLICATION_ID, id),
-        // Another queue of the topic may get a job with the same id.
-        Some(id) => add_header(DEDUPLICATION_ID, format!("{} {id}", queue.address())),
-        None => {}
+    if let Some(id) = &job.deduplication_id {
+        add_header(DEDUPLICATION_ID, scoped_id(queue, id));
     }
     if let Some(id) = &id {
         add_header(JOB_ID, id.clone());
@@ -187,4 +184,33 @@ fn prepare(
         ));
     }
     Ok(id)
+}
+
+/// Another queue of the topic may get a job with the same deduplication id.
+fn scoped_id(queue: &Queue, id: &str) -> String {
+    if queue.group == queue.topic { id.into() } else { format!("{} {id}", queue.address()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn queues_of_one_topic_do_not_share_deduplication_ids() {
+        let id_in = |group: &str| scoped_id(&Queue { group: group.into(), topic: "t".into() }, "7");
+        assert_eq!(id_in("t"), "7");
+        assert_ne!(id_in("a"), id_in("t"));
+        assert_ne!(id_in("a"), id_in("b"));
+    }
+
+    #[test]
+    fn job_with_a_delay_or_a_scheduling_header_is_scheduled() {
+        for (delay_ms, header, expected) in
+            [(0, "trace", false), (1, "trace", true), (0, DELAY, true)]
+        {
+            let headers = vec![(Str::from_static(header), Some("1s".into()))];
+            let job = NewJob { key: None, value: None, headers, delay_ms, deduplication_id: None };
+            assert_eq!(is_scheduled(&job), expected, "{delay_ms} {header}");
+        }
+    }
 }

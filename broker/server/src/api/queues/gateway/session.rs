@@ -125,13 +125,10 @@ impl Session {
     pub(super) async fn adopt(&self, queue: &QueueImage) -> Result<(), JobError> {
         let QueueImage { name, topics, settings, .. } = queue;
         // A leader that does not know the queue yet would start it at the end.
-        let reset = settings.get(OFFSET_RESET).map(String::as_str);
-        progress::start(&self.shared.broker, name, topics, reset).await?;
-        submit(
-            &self.shared.broker,
-            QueueRequest::Adopt { name: name.clone(), topics: topics.clone() },
-        )
-        .await
+        let broker = &self.shared.broker;
+        progress::start(broker, name, topics, progress::reset_of(settings.get(OFFSET_RESET)))
+            .await?;
+        submit(broker, QueueRequest::Adopt { name: name.clone(), topics: topics.clone() }).await
     }
 
     pub(super) fn note_worker(&self, queue: &Arc<str>) {

@@ -98,13 +98,14 @@ fn of_queues(key: PartitionKey, image: &MetadataImage) -> Vec<Hold> {
     let mut holds = Vec::new();
     // A queue of an earlier release has no record, and neither has that of a dead-letter topic.
     let implied = image.find_queue(name).filter(|_| image.queues_reading(name).next().is_none());
-    for queue in image.queues_reading(name).chain(&implied).filter(|it| it.topics.contains(name)) {
+    let readers = image.queues_reading(name).chain(&implied);
+    for queue in readers.filter(|queue| queue.topics.contains(name)) {
         holds.push(Hold::Queue(queue.name.clone()));
         holds.extend(of_dead_letters(queue, image));
     }
     // Dead letters outlast their queue. A redrive trims them, or workers of the topic finish them.
     if holds.is_empty()
-        && topic.configs.get(DEAD_LETTERS_ENABLE.name).is_some_and(|it| it == "true")
+        && topic.configs.get(DEAD_LETTERS_ENABLE.name).is_some_and(|value| value == "true")
     {
         holds.push(Hold::Queue(name.into()));
     }
@@ -118,7 +119,7 @@ fn of_queues(key: PartitionKey, image: &MetadataImage) -> Vec<Hold> {
 }
 
 fn of_dead_letters(queue: &QueueImage, image: &MetadataImage) -> Vec<Hold> {
-    let are_copies = queue.settings.get(DEAD_LETTER_COPY).is_some_and(|it| it == "true");
+    let are_copies = queue.settings.get(DEAD_LETTER_COPY).is_some_and(|value| value == "true");
     let topics = queue.dead_letter_topics().filter(|_| !are_copies);
     topics.filter_map(|name| image.topic_id(name)).map(Hold::DeadLettersIn).collect()
 }
@@ -126,7 +127,7 @@ fn of_dead_letters(queue: &QueueImage, image: &MetadataImage) -> Vec<Hold> {
 /// `None` if the queue did not read this topic.
 fn first_unfinished(deleted: &DeletedQueue, key: PartitionKey) -> Option<u64> {
     let progress = deleted.progress.get(&TopicId::of(key))?.get(key.partition as usize);
-    let finished = progress.and_then(|it| it.finished.first());
+    let finished = progress.and_then(|progress| progress.finished.first());
     Some(finished.filter(|offsets| offsets.start == 0).map_or(0, |offsets| offsets.end))
 }
 
@@ -163,7 +164,8 @@ mod tests {
     }
 
     fn queue(name: &str, topic: &str, settings: &[(&str, &str)]) -> Arc<QueueImage> {
-        let settings = settings.iter().map(|it| (it.0.to_owned(), it.1.to_owned())).collect();
+        let settings =
+            settings.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
         Arc::new(QueueImage::new(name, [topic.to_owned()].into(), settings))
     }
 
@@ -189,7 +191,7 @@ mod tests {
         let image = image(["a", "b"].map(|name| live(queue(name, "jobs", &[]))));
         assert_eq!(
             of_queues(JOBS.partition(0), &image),
-            ["a", "b"].map(|it| Hold::Queue(it.into()))
+            ["a", "b"].map(|name| Hold::Queue(name.into()))
         );
     }
 
@@ -216,7 +218,8 @@ mod tests {
         let progress =
             [vec![0..3, 5..7], vec![2..3, 5..7]].map(|finished| Progress { finished, end: 9 });
         let restorable = deleted(JOBS, progress.into());
-        let holds = [0, 1, 2].map(|it| of_queues(JOBS.partition(it), &image([restorable.clone()])));
+        let holds =
+            [0, 1, 2].map(|index| of_queues(JOBS.partition(index), &image([restorable.clone()])));
         assert_eq!(holds, [3, 0, 0].map(|offset| vec![Hold::DeletedQueue(offset)]));
 
         let forget =

@@ -195,7 +195,9 @@ async fn readers(
     let read = |key| leader::repeat(broker, key, || ReadPositions(topics.to_vec()), leader::ready);
     let mut all = vec![Readers::default(); topics.len()];
     for part in try_join_all(target::partitions(coordinators).map(read)).await? {
-        all.iter_mut().zip(part).for_each(|(all, part)| all.merge(part));
+        for (readers, more) in all.iter_mut().zip(part) {
+            readers.merge(more);
+        }
     }
     Ok(Some(all))
 }
@@ -218,6 +220,17 @@ mod tests {
 
     fn failure() -> Result<u32, JobError> {
         Err(leader::unavailable("no leader"))
+    }
+
+    #[test]
+    fn records_are_finished_only_below_the_floor_of_a_topic_that_a_share_group_reads() {
+        for (share_groups, partition, expected) in
+            [(&["mail"][..], 0, 7), (&["mail"], 1, 3), (&["mail"], 2, 0), (&[], 0, 0)]
+        {
+            let share_groups = share_groups.iter().map(ToString::to_string).collect();
+            let readers = Readers { floors: vec![7, 3], share_groups };
+            assert_eq!(finished_end(partition, &readers), expected, "{readers:?}");
+        }
     }
 
     #[test]
