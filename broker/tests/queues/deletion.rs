@@ -1,8 +1,11 @@
 //! Deleting and restoring queues.
 
+use std::time::Duration;
+
 use serde_json::json;
 
-use super::{Site, start, until};
+use super::{ARGS, Site, start, until};
+use crate::chaos::cluster::TestCluster;
 use crate::support::share::Worker;
 
 #[test]
@@ -106,4 +109,26 @@ fn protected_topic_keeps_its_whole_queue() {
     site.cli.fails("queue delete jobs --with-topics", "protected from deletion");
     assert_eq!(site.listed("topic list", "name"), "dlq.jobs jobs jobs.delayed");
     assert_eq!(site.describe("jobs")["kind"], "jobs");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deletion_that_the_controller_has_decided_succeeds_without_the_coordinator() {
+    let args =
+        [ARGS[0], "--set=groups.offsets_partitions=1", "--set=groups.offsets_replication_factor=1"];
+    let mut cluster = TestCluster::start_with(3, &args).await;
+    let site = Site::of_node(&cluster, 1);
+    site.create("jobs", json!({}));
+    site.send("jobs", &["old"]);
+    let offsets = cluster.ask("topic describe __consumer_offsets");
+    let coordinator = offsets[0]["partitions"][0]["leader"].as_u64().expect("a leader") as u32;
+    let site = Site::of_node(&cluster, 1 + coordinator % 3);
+    assert!(cluster.stop(coordinator, Duration::from_secs(60)).is_some());
+
+    site.sqs("DeleteQueue", "jobs", json!({}));
+    assert!(site.try_sqs("GetQueueUrl", "jobs", json!({})).is_err());
+
+    cluster.restart(coordinator);
+    site.create("jobs", json!({}));
+    site.send("jobs", &["new"]);
+    assert_eq!(site.drain("jobs"), ["new"]);
 }

@@ -109,7 +109,7 @@ pub(crate) async fn delete(
 
     // The topics of earlier queues with this name can still be restored as well.
     let earlier = queue.topics.iter().flat_map(|topic| image.deleted_topics_named(topic));
-    drop_states(broker, name, earlier.map(|topic| topic.id).chain(ids).collect()).await?;
+    drop_states(broker, name, earlier.map(|topic| topic.id).chain(ids).collect()).await;
     Ok(topics.iter().map(|topic| topic.name.to_string()).collect())
 }
 
@@ -145,10 +145,19 @@ fn check_idle(name: &str, group_use: GroupUse, locked_count: u64) -> Result<(), 
 }
 
 /// Deletes the share group, but for its states of the `kept` topics.
-async fn drop_states(broker: &Broker, name: &str, kept: Vec<TopicId>) -> Result<(), JobError> {
-    let Some(coordinator) = broker.calls().group_coordinator(name) else { return Ok(()) };
-    let call = || DropStates { group: name.into(), kept: kept.clone() };
-    leader::repeat(broker, coordinator, call, leader::ready).await
+///
+/// The queue is gone, so this must not fail its deletion. States that stay do no harm, since they
+/// say what the deleted queue's record says. A retry could: it might erase those of a successor.
+async fn drop_states(broker: &Broker, name: &str, kept: Vec<TopicId>) {
+    let Some(coordinator) = broker.calls().group_coordinator(name) else { return };
+    let call = DropStates { group: name.into(), kept };
+    if leader::call(broker, coordinator, call).await.ok().flatten().is_none() {
+        tracing::warn!(
+            queue = %shown(name),
+            "the queue is deleted, but its coordinator is unavailable; its empty share group stays \
+             until `synod group delete`, or until a new queue takes the name"
+        );
+    }
 }
 
 /// Needs the permissions of the deletion, and that to create the deleted topics.
