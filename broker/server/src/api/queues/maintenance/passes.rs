@@ -40,7 +40,7 @@ const CONCURRENCY: usize = 64;
 #[derive(Debug, Default)]
 struct Work {
     image_end: u64,
-    /// The groups that are queues of an earlier release.
+    /// The groups that are queues of an earlier release, until their coordinators have responded.
     released: Vec<Arc<str>>,
     with_max_age: Vec<Arc<QueueImage>>,
     with_finished_retention: Vec<Arc<TopicImage>>,
@@ -74,8 +74,11 @@ pub(super) async fn run(broker: &Broker) {
         }
         let is_full = number.is_multiple_of(FULL_PASS_PERIOD);
         if image.controller_id() == Some(broker.id()) {
-            let steps = work.released.iter().map(|name| migrate(broker, name));
-            run_all("migrate a queue", steps.collect()).await;
+            let migrate =
+                async |name: &Arc<str>| migrate(broker, name).await.map(|()| name.clone());
+            let steps = work.released.iter().map(migrate).collect();
+            let settled = BTreeSet::from_iter(run_all("migrate a queue", steps).await);
+            work.released.retain(|name| !settled.contains(name));
         }
         if is_full {
             expire(broker, &work.with_max_age).await;
@@ -101,7 +104,8 @@ async fn run_all<T>(work: &str, steps: Vec<impl Future<Output = Result<T, JobErr
     values
 }
 
-/// Only a group's coordinator knows its topics, so the controller cannot do this by itself.
+/// Only a group's coordinator knows its topics, so the controller cannot do this by itself. A
+/// queue that was never read has none, and is looked at again when the metadata changes.
 async fn migrate(broker: &Broker, name: &str) -> Result<(), JobError> {
     let image = broker.image();
     let Some(coordinator) = broker.calls().group_coordinator(name) else { return Ok(()) };
