@@ -274,7 +274,6 @@ fn a_file_gives_the_same_result_however_it_was_saved() {
     ];
     let mut files = rewritten.map(String::into_bytes).to_vec();
     files.push(format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect());
-    files.push(text.chars().map(|c| c as u8).collect());
     for file in files {
         assert_eq!(Import::new("f", &file).unwrap().to_toml(), expected, "{}", file.escape_ascii());
     }

@@ -176,7 +176,7 @@ sasl.username=zoë
 ssl.ca.location=ca.pem"#;
 
     #[test]
-    fn java_and_librdkafka_properties_are_parsed_in_any_encoding() {
+    fn java_and_librdkafka_properties_are_parsed_in_utf_8_and_utf_16() {
         let expected = Settings {
             brokers: Some(vec!["a:1".into(), "b:2".into()]),
             tls: Some(true),
@@ -193,7 +193,8 @@ ssl.ca.location=ca.pem"#;
             let marked = format!("\u{feff}{text}");
             files.push(marked.encode_utf16().flat_map(u16::to_be_bytes).collect());
             files.push(marked.into_bytes());
-            files.push(text.chars().map(|c| c as u8).collect());
+            let latin1 = Vec::from_iter(text.chars().map(|c| c as u8));
+            assert!(settings(&latin1).unwrap_err().contains("is not UTF-8"));
             files.iter().for_each(|file| assert_eq!(settings(file).unwrap(), expected));
         }
     }

@@ -15,15 +15,13 @@ pub struct Property {
 }
 
 /// The entries of a file in their order, as `java.util.Properties` reads them. Unlike Java, this
-/// accepts UTF-8, byte order marks, and spaces after the backslash that continues a line. In the
-/// values of the `verbatim` keys, a backslash has no special meaning.
+/// reads UTF-8, and accepts byte order marks and spaces after the backslash that continues a line.
+/// In the values of the `verbatim` keys, a backslash has no special meaning.
 ///
 /// # Errors
 /// The file is not text.
 pub fn read_properties(file: &[u8], verbatim: &[&str]) -> Result<Vec<Property>, String> {
-    // Java's own encoding for these files is Latin-1.
-    let text =
-        text_of_file(file).unwrap_or_else(|_| file.iter().copied().map(char::from).collect());
+    let text = text_of_file(file).map_err(|error| error.to_string())?;
     if text.contains('\0') {
         return Err("not a text file; save it as UTF-8".into());
     }

@@ -4,6 +4,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use encoding_rs::Encoding;
 use serde::de::IgnoredAny;
 use synod_client::producer::ProducerRecord;
 use synod_security::encoding::text_of_file;
@@ -83,16 +84,16 @@ fn indented_size(text: &[u8]) -> Option<usize> {
     (object.starts_with(b"{") && object.contains(&b'\n')).then(|| values.byte_offset())
 }
 
+/// Binary values pass unchanged, but a body that cannot be split into lines is rejected.
 fn utf8(body: &Bytes) -> Result<Bytes, String> {
     match body[..] {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] | [_, 0, _, 0, ..] | [0, _, 0, _, ..] => {
             Err("the body is binary, UTF-32, or UTF-16 without a byte order mark".into())
         }
         [0x1f, 0x8b, ..] => Err("the body is compressed".into()),
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
-            text_of_file(body).map(Bytes::from).map_err(|it| it.to_string())
+        _ if Encoding::for_bom(body).is_some() => {
+            text_of_file(body).map(Bytes::from).map_err(|error| error.to_string())
         }
-        [0xef, 0xbb, 0xbf, ..] => Ok(body.slice(3..)),
         _ => Ok(body.clone()),
     }
 }

@@ -1,12 +1,12 @@
 //! Splits standard input or a file into records.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Cursor, Read};
+use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
 use bytes::Bytes;
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use memchr::memmem;
-use synod_security::encoding::{Encoding, MARKS, utf8_of_utf16};
 use tokio::sync::mpsc;
 
 use crate::terminal::output::Failure;
@@ -87,7 +87,7 @@ impl Input {
 
 struct Pieces {
     reader: BufReader<Box<dyn Read + Send>>,
-    encoding: Encoding,
+    encoding: &'static Encoding,
     cut: Cut,
     /// The delimiter, which begins at a multiple of `step`.
     end: Vec<u8>,
@@ -95,28 +95,18 @@ struct Pieces {
 }
 
 impl Pieces {
-    fn new(mut input: Box<dyn Read + Send>, cut: Cut) -> io::Result<Self> {
-        let mut encoding = Encoding::Utf8;
-        if cut == Cut::Line {
-            // Byte by byte: a person who types a short line is not kept waiting for more.
-            let mut begin = Vec::new();
-            let may_be = |begin: &[u8]| {
-                MARKS.iter().any(|(mark, _)| mark.starts_with(begin) && mark.len() > begin.len())
-            };
-            while may_be(&begin) && input.by_ref().take(1).read_to_end(&mut begin)? == 1 {}
-            match MARKS.iter().find(|(mark, _)| *mark == begin) {
-                Some((_, marked)) => encoding = *marked,
-                None => input = Box::new(Cursor::new(begin).chain(input)),
-            }
-        }
-        let (end, step) = match (&cut, encoding) {
-            (Cut::At(delimiter), _) => (&delimiter[..], 1),
-            (Cut::Line, Encoding::Utf8) => (&b"\n"[..], 1),
-            (Cut::Line, Encoding::Utf16Le) => (&b"\n\0"[..], 2),
-            (Cut::Line, Encoding::Utf16Be) => (&b"\0\n"[..], 2),
+    fn new(input: Box<dyn Read + Send>, cut: Cut) -> io::Result<Self> {
+        let mut reader = BufReader::with_capacity(READ_SIZE, input);
+        let mark = if cut == Cut::Line { Encoding::for_bom(reader.fill_buf()?) } else { None };
+        let (encoding, mark_size) = mark.unwrap_or((UTF_8, 0));
+        reader.consume(mark_size);
+        let (end, step) = match &cut {
+            Cut::At(delimiter) => (delimiter.clone(), 1),
+            Cut::Line if encoding == UTF_16LE => (b"\n\0".into(), 2),
+            Cut::Line if encoding == UTF_16BE => (b"\0\n".into(), 2),
+            Cut::Line => (b"\n".into(), 1),
         };
-        let end = end.to_vec();
-        Ok(Self { reader: BufReader::with_capacity(READ_SIZE, input), encoding, cut, end, step })
+        Ok(Self { reader, encoding, cut, end, step })
     }
 
     /// The next piece; `None` at the end. A last one needs no end of its own.
@@ -142,8 +132,11 @@ impl Pieces {
         if bytes.ends_with(&self.end) {
             bytes.truncate(bytes.len() - self.end.len());
         }
-        if self.step == 2 {
-            bytes = utf8_of_utf16(&bytes, self.encoding)?.into();
+        if self.encoding != UTF_8 {
+            let text = self.encoding.decode_without_bom_handling_and_without_replacement(&bytes);
+            let reason = "not valid UTF-16, although it starts with a UTF-16 byte order mark";
+            let text = text.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, reason))?;
+            bytes = text.into_owned().into();
         }
         if self.cut == Cut::Line && bytes.ends_with(b"\r") {
             bytes.truncate(bytes.len() - 1);
@@ -179,6 +172,8 @@ fn read_until(
 
 #[cfg(test)]
 mod tests {
+    use std::io::Cursor;
+
     use super::*;
 
     fn pieces(input: &[u8], cut: &Cut) -> io::Result<Vec<String>> {

@@ -13,8 +13,6 @@ use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls_native_certs::load_certs_from_paths;
 
-use crate::encoding::text_of_file;
-
 /// All certificates of a file, in its order.
 ///
 /// # Errors
@@ -95,7 +93,7 @@ fn authorities_in(file: Option<PathBuf>, directories: &OsStr) -> Result<RootCert
 
 /// What stands between the sections may be in any encoding.
 fn text_of(file: &[u8]) -> String {
-    text_of_file(file).unwrap_or_else(|_| String::from_utf8_lossy(file).into_owned())
+    encoding_rs::UTF_8.decode(file).0.into_owned()
 }
 
 /// The label and the body of each section.
