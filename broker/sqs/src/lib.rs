@@ -35,7 +35,7 @@ use hyper::http::request::Parts;
 use hyper::{Method, Response};
 use input::{Call, Input};
 use serde_json::{Value, json};
-use signature::{Authorization, TARGET, header, hex};
+use signature::{Authorization, TARGET, header};
 use synod_server::gateway::{Client, Request, Session};
 
 /// In the metrics, the operation of a request that is rejected before it has one.
@@ -166,7 +166,7 @@ fn operation<'a>(
 }
 
 fn response(operation: &str, result: &Result<Value>, is_json: bool) -> Response<Bytes> {
-    let request_id = hex(&synod_server::random_id().unwrap_or_default());
+    let request_id = hex::encode(synod_server::random_id().unwrap_or_default());
     let body = match result {
         Ok(output) if is_json => output.to_string(),
         Ok(output) => xml::success(operation, output, &request_id),

@@ -14,7 +14,7 @@ use synod_wire::jobs::{DEAD_LETTER_PREFIX, DEDUPLICATION_ID, Job, NewJob};
 use crate::attributes::Defaults;
 use crate::error::{Error, Kind, Result};
 use crate::input::{ACCOUNT, Attribute, Input, MAX_COUNT, Texts, required, within};
-use crate::signature::{hex, sha256};
+use crate::signature::sha256;
 
 /// The time of sending. A delayed message and a dead letter have a later timestamp.
 const SENT: &str = "synod-sqs-sent";
@@ -81,7 +81,7 @@ pub(crate) fn outgoing(
     if size > queue.max_size {
         return Err(Error::invalid(format!("A message has at most {} bytes.", queue.max_size)));
     }
-    let mut digests = json!({"MD5OfMessageBody": hex(&Md5::digest(&body))});
+    let mut digests = json!({"MD5OfMessageBody": hex::encode(Md5::digest(&body))});
     add_digest(&mut digests, "MD5OfMessageAttributes", &own);
     add_digest(&mut digests, "MD5OfMessageSystemAttributes", &system);
     let own_trace = system.remove(TRACE_ATTRIBUTE).map(|attribute| attribute.value);
@@ -216,7 +216,7 @@ fn add_digest(output: &mut Value, field: &str, values: &Values) {
         digest.update([transport]);
         digest.update(sized(value));
     }
-    output[field] = hex(&digest.finalize()).into();
+    output[field] = hex::encode(digest.finalize()).into();
 }
 
 pub(crate) fn sequence_number(offset: u64) -> String {
@@ -240,7 +240,7 @@ pub(crate) fn incoming(job: &Job, request: &Input, is_fifo: bool, arn: &str, now
         values.insert(ENCODING.into(), encoding);
         BASE64.encode(value)
     };
-    let digest = hex(&Md5::digest(&body));
+    let digest = hex::encode(Md5::digest(&body));
     let mut message =
         json!({"MessageId": job.id, "ReceiptHandle": job.receipt, "MD5OfBody": digest});
     message["Body"] = body.into();

@@ -35,13 +35,8 @@ pub(crate) fn header<'a>(head: &'a Parts, name: &str) -> &'a str {
     head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
 }
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
-}
-
 pub(crate) fn sha256(bytes: &[u8]) -> String {
-    hex(digest::digest(&digest::SHA256, bytes).as_ref())
+    hex::encode(digest::digest(&digest::SHA256, bytes).as_ref())
 }
 
 impl<'a> Authorization<'a> {
@@ -106,7 +101,7 @@ impl<'a> Authorization<'a> {
         };
         let key = self.scope.splitn(4, '/').fold(format!("AWS4{secret}").into_bytes(), sign);
         let request = sha256(self.canonical_request(head, body).as_bytes());
-        hex(&sign(key, &[ALGORITHM, time, self.scope, &request].join("\n")))
+        hex::encode(sign(key, &[ALGORITHM, time, self.scope, &request].join("\n")))
     }
 
     fn canonical_request(&self, head: &Parts, body: &[u8]) -> String {

@@ -133,8 +133,8 @@ impl CertArgs {
 
 /// The name follows from the key: two authorities differ in it, and a later run finds it again.
 fn authority(key: &KeyPair) -> CertificateParams {
-    let mark = key.public_key_raw().iter().rev().take(4).map(|byte| format!("{byte:02x}"));
-    let name = format!("Synod test CA {}", mark.collect::<String>());
+    let mark = Vec::from_iter(key.public_key_raw().iter().rev().take(4).copied());
+    let name = format!("Synod test CA {}", hex::encode(mark));
     let mut params = subject(&name, AUTHORITY_DAYS);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];

@@ -125,7 +125,7 @@ impl Decoding {
                     .await
                     .or_else(|| Some(Err(invalid("framed with a schema id"))));
             }
-            Decoder::Hex => ("Hex", Ok(bytes.iter().map(|it| format!("{it:02x}")).collect())),
+            Decoder::Hex => ("Hex", Ok(hex::encode(bytes))),
             Decoder::Integer => ("Integer", integer(bytes).ok_or("an integer of 1, 2, 4 or 8")),
             Decoder::Float => ("Float", float(bytes).ok_or("a float of 4 or 8")),
         };

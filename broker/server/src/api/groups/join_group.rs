@@ -127,7 +127,7 @@ fn new_member_id(header: &RequestHeader, request: &JoinGroupRequest) -> std::io:
     let mut id = random_id()?;
     id[6] = id[6] & 0x0f | 0x40;
     id[8] = id[8] & 0x3f | 0x80;
-    let hex: String = id.iter().map(|byte| format!("{byte:02x}")).collect();
+    let hex = hex::encode(id);
     let uuid = [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-");
     Ok(format!("{name}-{uuid}").into())
 }
