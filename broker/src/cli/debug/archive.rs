@@ -1,7 +1,7 @@
 //! The bundle's tar.gz file. All text enters it here, and is redacted and limited on the way.
 
 use std::fmt;
-use std::io::{self, Write};
+use std::io;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -16,8 +16,6 @@ const TOTAL_SIZE: usize = 256 << 20;
 
 /// Reasons that are listed for one file.
 const REASONS: usize = 10;
-
-const BLOCK_SIZE: usize = 512;
 
 /// All or part of a file that could not be collected.
 #[derive(Debug)]
@@ -91,42 +89,18 @@ impl Archive {
             "missing": self.missing.iter().map(Missing::json).collect::<Vec<_>>(),
         });
         self.files.insert(0, ("manifest.json".into(), escaped_json(&format!("{manifest:#}\n"))));
-        let mut tar = GzEncoder::new(Vec::new(), Compression::default());
+        let mut tar = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::default()));
         for (name, content) in &self.files {
-            tar.write_all(&header(&self.directory, name, content.len(), self.time))?;
-            tar.write_all(content.as_bytes())?;
-            let padding = content.len().next_multiple_of(BLOCK_SIZE) - content.len();
-            tar.write_all(&[0; BLOCK_SIZE][..padding])?;
+            let mut header = tar::Header::new_ustar();
+            header.set_mode(0o600);
+            header.set_uid(0);
+            header.set_gid(0);
+            header.set_mtime(self.time.unsigned_abs());
+            header.set_size(content.len() as u64);
+            tar.append_data(&mut header, format!("{}/{name}", self.directory), content.as_bytes())?;
         }
-        tar.write_all(&[0; 2 * BLOCK_SIZE])?;
-        Ok((tar.finish()?, self.missing))
+        Ok((tar.into_inner()?.finish()?, self.missing))
     }
-}
-
-/// The POSIX ustar header of a regular file with mode 600. The names are ours, and are short.
-fn header(directory: &str, name: &str, size: usize, time: i64) -> [u8; BLOCK_SIZE] {
-    const CHECKSUM: usize = 148;
-    let mut block = [0; BLOCK_SIZE];
-    for (at, field) in [
-        (0, name),
-        // Mode, owner and group.
-        (100, "0000600"),
-        (108, "0000000"),
-        (116, "0000000"),
-        (124, &format!("{size:011o}")),
-        (136, &format!("{time:011o}")),
-        (CHECKSUM, "        "),
-        // Type, magic number and version.
-        (156, "0"),
-        (257, "ustar"),
-        (263, "00"),
-        (345, directory),
-    ] {
-        block[at..][..field.len()].copy_from_slice(field.as_bytes());
-    }
-    let sum: u32 = block.iter().copied().map(u32::from).sum();
-    block[CHECKSUM..][..7].copy_from_slice(format!("{sum:06o}\0").as_bytes());
-    block
 }
 
 #[cfg(test)]
