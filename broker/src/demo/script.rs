@@ -19,7 +19,7 @@ use super::screen::{BrokerState, PartitionView, Picture, Screen};
 use super::workload::{Workload, WorkloadError, connect};
 use crate::local_cluster::brokers::{BrokerError, Brokers, Setup};
 use crate::local_cluster::proxy::Link;
-use crate::local_cluster::scratch::Scratch;
+use crate::local_cluster::scratch;
 
 const TOPIC: &str = "demo";
 const BROKERS: u32 = 3;
@@ -148,12 +148,12 @@ struct Demo {
 /// What kept it from coming to its end; whether the cluster kept its promises tells the summary.
 pub async fn run(binary: PathBuf, plan: Plan) -> Result<Summary, DemoError> {
     let limit = plan.limit();
-    let mut scratch = Scratch::new("demo")?;
+    let mut scratch = scratch::directory("demo")?;
     // The brokers end before their directory does.
     let played = timeout(limit, play(binary, scratch.path().into(), plan)).await;
     let mut summary = played.map_err(|_| DemoError::Late(limit))??;
     if !summary.report.is_clean() {
-        scratch.keep();
+        scratch.disable_cleanup(true);
         summary.evidence = Some(scratch.path().into());
     }
     Ok(summary)

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use super::DevError;
-use crate::local_cluster::scratch::Scratch;
+use crate::local_cluster::scratch;
 
 /// SIGKILL would end the shell too, and a broker has no handler for SIGUSR1. A dying broker may
 /// still create a file, so a failed deletion is repeated.
@@ -21,12 +21,12 @@ for attempt in 1 2 3 4 5; do rm -rf -- "$1" && break; sleep 1; done"#;
 #[derive(Debug)]
 pub(super) struct Guard {
     process: Child,
-    scratch: Scratch,
+    scratch: tempfile::TempDir,
 }
 
 impl Guard {
     pub(super) fn start() -> Result<Guard, DevError> {
-        let scratch = Scratch::new("dev").map_err(|error| {
+        let scratch = scratch::directory("dev").map_err(|error| {
             let parent = env::temp_dir();
             let parent = parent.display();
             DevError::Failed(format!("cannot create a directory in {parent}: {error}; set TMPDIR"))
