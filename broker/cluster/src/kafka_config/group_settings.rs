@@ -182,8 +182,9 @@ impl<'a> Values<'a> {
             },
             min_age_ms: self.parsed(MIN_AGE),
             archives_on_receive: self.configs.contains_key(SQS_ATTRIBUTES),
+            // Release 0.4 also stored durations of more than 20,000 years.
             offset_reset: OffsetReset::parse(self.text("share.auto.offset.reset"))
-                .unwrap_or(OffsetReset::Latest),
+                .unwrap_or(OffsetReset::Earliest),
             read_committed: self.text(ISOLATION) == "read_committed",
             renew_enabled: self.parsed("share.renew.acknowledge.enable"),
             ordered_by_key: self.text("share.ordering") == "key",
