@@ -1,10 +1,13 @@
 //! Parses the fields of an X.509 certificate. `trust` validates certificates.
 
+use encoding_rs::UTF_16BE;
 use rustls::pki_types::CertificateDer;
 use synod_security::subject::{KEYWORDS, escaped};
 use webpki::EndEntityCert;
-
-use super::der::{self, Element};
+use x509_parser::asn1_rs::{Any, FromDer, Oid, Sequence, Tag, ToDer};
+use x509_parser::certificate::{X509Certificate, X509CertificateParser};
+use x509_parser::nom::Parser;
+use x509_parser::x509::{AttributeTypeAndValue, X509Version};
 
 /// The first field of a certificate of version 3. One of version 1 lacks it.
 const VERSION_3: &[u8] = &[0xa0, 3, 2, 1, 2];
@@ -32,23 +35,27 @@ impl Certificate {
     }
 }
 
+/// Clients send these bytes before they authenticate, so the extensions stay unparsed.
+fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
+    let mut parser = X509CertificateParser::new().with_deep_parse_extensions(false);
+    let (rest, certificate) = parser.parse(der).ok()?;
+    rest.is_empty().then_some(certificate)
+}
+
 pub(super) fn read(der: &[u8]) -> Result<Certificate, String> {
-    let read = || {
-        let fields = Element::parse(der)?.children()?.first()?.children()?;
-        let version = usize::from(fields.first()?.tag() == VERSION_3[0]);
-        let [_serial_number, _algorithm, _issuer, validity, subject, ..] = fields[version..] else {
-            return None;
-        };
-        let [not_before, not_after] = validity.children()?.try_into().ok()?;
-        let (not_before, not_after) = (not_before.time()?, not_after.time()?);
-        let names = subject.children()?.into_iter().rev().map(|name| {
-            let attributes = name.children()?.into_iter().map(attribute);
-            Some(attributes.collect::<Option<Vec<_>>>()?.join("+"))
-        });
-        let subject = names.collect::<Option<Vec<_>>>()?.join(",");
-        Some(Certificate { subject, not_before, not_after })
-    };
-    read().ok_or("malformed certificate".into())
+    const MALFORMED: &str = "malformed certificate";
+    let certificate = parse(der).ok_or(MALFORMED)?;
+    let mut names = Vec::new();
+    for name in certificate.subject().iter() {
+        let attributes: Option<Vec<String>> = name.iter().map(attribute).collect();
+        names.push(attributes.ok_or(MALFORMED)?.join("+"));
+    }
+    names.reverse();
+    Ok(Certificate {
+        subject: names.join(","),
+        not_before: certificate.validity().not_before.timestamp(),
+        not_after: certificate.validity().not_after.timestamp(),
+    })
 }
 
 /// The name that principal mapping rules start from: the subject, or else the first URI or DNS
@@ -65,19 +72,8 @@ pub(super) fn name(der: &CertificateDer<'_>) -> Result<String, String> {
 
 /// Whether the certificate's basic constraints say CA:FALSE.
 pub(super) fn is_marked_as_no_ca(der: &[u8]) -> bool {
-    const BASIC_CONSTRAINTS: &[u8] = &[6, 3, 85, 29, 19];
-    const TRUE: &[u8] = &[1, 1, 255];
-    const EXTENSIONS: u8 = 0xa3;
-    let constraints = || {
-        let fields = Element::parse(der)?.children()?.first()?.children()?;
-        let tagged = fields.last().filter(|it| it.tag() == EXTENSIONS)?;
-        let extensions = Element::parse(tagged.content)?.children()?;
-        let mut extensions = extensions.iter().filter_map(|it| it.children());
-        let found =
-            extensions.find(|it| it.first().is_some_and(|id| id.bytes == BASIC_CONSTRAINTS))?;
-        Element::parse(found.last()?.content)?.children()
-    };
-    constraints().is_some_and(|it| it.first().is_none_or(|is_ca| is_ca.bytes != TRUE))
+    let Ok((_, certificate)) = X509Certificate::from_der(der) else { return false };
+    matches!(certificate.basic_constraints(), Ok(Some(constraints)) if !constraints.value.ca)
 }
 
 /// An X.509 v1 certificate, written as one of version 3 without extensions, which means the same.
@@ -91,27 +87,58 @@ pub(super) struct Upgraded {
 
 /// `None`: it is not a certificate of version 1.
 pub(super) fn upgrade(der: &[u8]) -> Option<Upgraded> {
-    let [signed_part, algorithm, signature] = Element::parse(der)?.children()?.try_into().ok()?;
-    // Version 1 has neither a version field nor any after the key.
-    signed_part.children().filter(|fields| fields.len() == 6)?;
-    let new_part = der::sequence(&[VERSION_3, signed_part.content]);
-    let certificate = der::sequence(&[&new_part, algorithm.bytes, signature.bytes]).into();
-    Some(Upgraded { certificate, new_part, signed_part: signed_part.bytes.into() })
+    parse(der).filter(|certificate| certificate.version() == X509Version::V1)?;
+    let (_, whole) = Any::from_der(der).ok()?;
+    let (signature, signed) = Any::from_der(whole.data).ok()?;
+    let new_part = sequence(&[VERSION_3, signed.data])?;
+    Some(Upgraded {
+        certificate: sequence(&[&new_part, signature])?.into(),
+        new_part,
+        signed_part: whole.data.strip_suffix(signature)?.into(),
+    })
 }
 
-fn attribute(pair: Element<'_>) -> Option<String> {
-    let [oid, value] = pair.children()?.try_into().ok()?;
-    let oid = oid.object_identifier()?;
+fn sequence(elements: &[&[u8]]) -> Option<Vec<u8>> {
+    Sequence::new(elements.concat().into()).to_der_vec().ok()
+}
+
+/// Java writes the encoded value of an attribute that has no keyword, or that is not text.
+fn attribute(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
+    let oid = dotted(attribute.attr_type())?;
     let keyword = KEYWORDS.iter().find(|known| known.0 == oid).map(|known| known.1);
-    let hex =
-        || value.bytes.iter().fold(String::from("#"), |all, byte| all + &format!("{byte:02x}"));
-    let text = keyword.and_then(|_| value.text()).map_or_else(hex, |it| escaped(&it));
-    Some(format!("{}={text}", keyword.unwrap_or(&oid)))
+    let value = match keyword.and_then(|_| text(attribute.attr_value())) {
+        Some(text) => escaped(&text),
+        None => format!("#{}", hex::encode(attribute.attr_value().to_der_vec().ok()?)),
+    };
+    Some(format!("{}={value}", keyword.unwrap_or(&oid)))
+}
+
+/// Such as `2.5.4.3`. The library's own text is wrong from `2.40` on, and takes quadratic time.
+fn dotted(oid: &Oid<'_>) -> Option<String> {
+    let encoded = Oid::new_relative(oid.as_bytes().into());
+    let mut numbers = encoded.iter()?;
+    let first = numbers.next()?;
+    let root = (first / 40).min(2);
+    let arcs = [root, first - 40 * root].into_iter().chain(numbers);
+    Some(Vec::from_iter(arcs.map(|arc| arc.to_string())).join("."))
+}
+
+fn text(value: &Any<'_>) -> Option<String> {
+    match value.tag() {
+        Tag::Utf8String | Tag::PrintableString | Tag::Ia5String => {
+            String::from_utf8(value.data.into()).ok()
+        }
+        Tag::TeletexString => Some(encoding_rs::mem::decode_latin1(value.data).into_owned()),
+        Tag::BmpString => {
+            Some(UTF_16BE.decode_without_bom_handling_and_without_replacement(value.data)?.into())
+        }
+        _ => None,
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair, date_time_ymd};
+    use rcgen::{CertificateParams, DistinguishedName, DnType, DnValue, KeyPair, date_time_ymd};
 
     use super::*;
 
@@ -134,12 +161,37 @@ mod tests {
         assert!(upgrade(made.der()).is_none());
     }
 
+    #[test]
+    fn every_kind_of_string_and_of_identifier_keeps_its_spelling() {
+        let long = "x".repeat(200);
+        let custom = |arcs: &[u64]| DnType::CustomDnType(arcs.into());
+        for (kind, value, expected) in [
+            (DnType::CommonName, DnValue::BmpString("Zoë€".try_into().unwrap()), "CN=Zoë€".into()),
+            (DnType::CommonName, DnValue::TeletexString("a".try_into().unwrap()), "CN=a".into()),
+            (DnType::CommonName, DnValue::Ia5String("a@b".try_into().unwrap()), "CN=a@b".into()),
+            (
+                DnType::CommonName,
+                DnValue::UniversalString("a".try_into().unwrap()),
+                "CN=#1c0400000061".into(),
+            ),
+            (custom(&[0, 9, 2342, 19_200_300, 100, 1, 25]), "org".into(), "DC=org".into()),
+            (custom(&[2, 999, 1]), "a".into(), "2.999.1=#0c0161".into()),
+            (custom(&[1, 2, 3]), long.into(), format!("1.2.3=#0c81c8{}", "78".repeat(200))),
+        ] {
+            let mut params = CertificateParams::default();
+            params.distinguished_name = DistinguishedName::new();
+            params.distinguished_name.push(kind, value);
+            let made = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
+            assert_eq!(read(made.der()).unwrap().subject, expected);
+        }
+    }
+
     /// Added to the position, this length wraps around to the start of the same element.
     #[test]
     fn length_near_the_end_of_the_address_space_is_rejected_at_every_position() {
         const HEADER: &[u8] = &[0x30, 0x88, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xf6];
-        let nested = der::sequence(&[HEADER]);
-        for bad in [HEADER, &nested, &der::sequence(&[&nested])] {
+        let nested = sequence(&[HEADER]).unwrap();
+        for bad in [HEADER, &nested, &sequence(&[&nested]).unwrap()] {
             assert!(read(bad).is_err() && upgrade(bad).is_none() && !is_marked_as_no_ca(bad));
         }
         let mut params = CertificateParams::default();

@@ -4,7 +4,6 @@ pub(crate) mod audit;
 mod callers;
 mod certificate;
 mod claims;
-mod der;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
 mod jwks;
