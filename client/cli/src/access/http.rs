@@ -1,11 +1,10 @@
 //! GET requests to a broker's HTTP port or a schema registry.
 
-use std::error::Error;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use hyper::header;
 use synod_client::security::{Tls, tls_errors};
-use synod_http::{Client, HandshakeError};
+use synod_http::{Client, HandshakeError, ProtocolError};
 use tokio::time::timeout;
 
 use crate::arguments::time;
@@ -120,18 +119,16 @@ pub(crate) async fn fetch(
 }
 
 fn explain(error: &synod_http::Error, address: &str, tls: Option<&Tls>) -> Failure {
-    let http = error.downcast_ref::<hyper::Error>();
-    let handshake = error.downcast_ref().map(|HandshakeError(cause)| cause);
-    match (handshake.or_else(|| http?.source()?.downcast_ref()), tls, http) {
-        (Some(cause), Some(tls), _) => Failure::other(tls_errors::handshake(address, tls, cause)),
-        (Some(cause), None, _) => Failure::other(cause),
-        (None, _, Some(http)) if http.is_parse() => Failure::Malformed,
-        (None, _, Some(_)) => Failure::Closed,
-        (None, _, None) => Failure::other(error),
+    match (error.downcast_ref(), tls, error.downcast_ref()) {
+        (Some(HandshakeError(cause)), Some(tls), _) => {
+            Failure::other(tls_errors::handshake(address, tls, cause))
+        }
+        (_, _, Some(ProtocolError::Malformed)) => Failure::Malformed,
+        (_, _, Some(ProtocolError::Closed)) => Failure::Closed,
+        _ => Failure::other(error),
     }
 }
 
-/// At some moment between `before` and `after` the other clock showed `date` to `date` + 1 s.
 fn skew_ms(date: &str, before: i64, after: i64) -> Option<(i64, i64)> {
     time::parse_http(date).map(|date| (date - after, date + 1000 - before))
 }

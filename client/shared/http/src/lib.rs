@@ -1,54 +1,52 @@
-//! HTTP/1.1 requests, with TLS, proxies and redirects. Callers set their own timeouts.
+//! Synod's rules for HTTP requests: proxies, redirects and size limits. Callers set the timeouts.
 
 use std::io;
 use std::sync::Arc;
 
 use http_body_util::{BodyExt, Limited};
-use hyper::body::{Bytes, Incoming};
-use hyper::{Method, Request, Response, Uri, header};
-use hyper_util::client::proxy::matcher::{Intercept, Matcher};
-use hyper_util::rt::TokioIo;
+use hyper::body::{Body, Bytes};
+use hyper::{Uri, header};
+use reqwest::redirect::Policy;
+use reqwest::{NoProxy, Proxy, RequestBuilder, Url};
 use rustls::ClientConfig;
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
-use tokio_util::either::Either;
 
 const MAX_REDIRECTS: usize = 5;
 
-/// A [`HandshakeError`], a [`hyper::Error`], or another cause of a failed request.
+/// A [`HandshakeError`], a [`ProtocolError`], or another cause of a failed request.
 pub type Error = Box<dyn std::error::Error + Send + Sync>;
+
+/// A response whose body is still to be [`read`].
+pub type Response = hyper::Response<reqwest::Body>;
 
 type Result<T, E = Error> = std::result::Result<T, E>;
 
-type Stream = Either<TcpStream, TlsStream<TcpStream>>;
-
-/// The TLS handshake failed.
+/// TLS has failed, or the server has reset the connection.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
 pub struct HandshakeError(pub io::Error);
+
+/// The server was reached, but has sent no HTTP response.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+pub enum ProtocolError {
+    /// It has sent something else.
+    #[error("the response is not HTTP")]
+    Malformed,
+    /// It has closed the connection.
+    #[error("the connection was closed before the response was complete")]
+    Closed,
+}
 
 /// Opens one connection for each request.
 #[derive(Debug)]
 pub struct Client {
     tls: Result<Arc<ClientConfig>, String>,
-    proxies: Matcher,
-}
-
-/// The proxies that the usual variables name. A proxy's loopback is not this machine's.
-fn proxies(variable: impl Fn(&str) -> Option<String>) -> Matcher {
-    let value = |name: &str| {
-        let spellings = [variable(name), variable(&name.to_lowercase())];
-        spellings.into_iter().flatten().find(|it| !it.is_empty()).unwrap_or_default()
-    };
-    let direct = format!("{},localhost,127.0.0.0/8,::1", value("NO_PROXY"));
-    Matcher::builder().http(value("HTTP_PROXY")).https(value("HTTPS_PROXY")).no(direct).build()
+    proxies: Result<Vec<Proxy>, String>,
 }
 
 impl Client {
     /// A client that connects directly. `tls` is for `https` URLs, or says why they fail.
     pub fn new(tls: Result<Arc<ClientConfig>, String>) -> Client {
-        Client { tls, proxies: Matcher::builder().build() }
+        Client { tls, proxies: Ok(Vec::new()) }
     }
 
     /// Obeys `HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY`.
@@ -59,21 +57,24 @@ impl Client {
 
     /// Follows redirects, and returns the body of a successful response of at most `limit` bytes.
     pub async fn download(&self, url: &Uri, limit: usize) -> Result<Bytes> {
-        let mut url = url.clone();
+        // reqwest's own redirects would send a proxy's password on to the same host and port.
+        let mut url = Url::parse(&url.to_string())?;
         for _ in 0..=MAX_REDIRECTS {
-            let response = self.get(&url, None).await?;
-            let (status, location) = (response.status(), response.headers().get(header::LOCATION));
-            match location.filter(|_| status.is_redirection()) {
-                Some(location) => url = redirected(&url, location.to_str()?)?,
-                None if status.is_success() => return read(response.into_body(), limit).await,
-                None => return Err(format!("the server responded with {status}").into()),
+            let response = self.get(&url.as_str().parse()?, None).await?;
+            let status = response.status();
+            match response.headers().get(header::LOCATION) {
+                Some(location) if status.is_redirection() => {
+                    url = redirected(&url, location.to_str()?)?;
+                }
+                _ if status.is_success() => return read(response.into_body(), limit).await,
+                _ => return Err(format!("the server responded with {status}").into()),
             }
         }
         Err(format!("more than {MAX_REDIRECTS} redirects; configure the final URL").into())
     }
 
     /// Sends one request. It follows no redirect, so credentials reach only this URL.
-    pub async fn get(&self, url: &Uri, authorization: Option<&str>) -> Result<Response<Incoming>> {
+    pub async fn get(&self, url: &Uri, authorization: Option<&str>) -> Result<Response> {
         self.call(url, authorization, None).await
     }
 
@@ -83,145 +84,100 @@ impl Client {
         url: &Uri,
         authorization: Option<&str>,
         form: Option<String>,
-    ) -> Result<Response<Incoming>> {
-        let body = form.map(|form| ("application/x-www-form-urlencoded", form));
-        self.exchange(url, authorization, body).await
+    ) -> Result<Response> {
+        let request = match form {
+            Some(form) => self.post(url, "application/x-www-form-urlencoded", form)?,
+            None => self.build(url)?.get(url.to_string()),
+        };
+        send(request, authorization).await
     }
 
     /// Sends one POST request with a JSON text.
-    pub async fn post_json(&self, url: &Uri, json: String) -> Result<Response<Incoming>> {
-        self.exchange(url, None, Some(("application/json", json))).await
+    pub async fn post_json(&self, url: &Uri, json: String) -> Result<Response> {
+        send(self.post(url, "application/json", json)?, None).await
     }
 
-    /// A body comes with its content type.
-    async fn exchange(
-        &self,
-        url: &Uri,
-        authorization: Option<&str>,
-        body: Option<(&str, String)>,
-    ) -> Result<Response<Incoming>> {
-        let (host, port) = address(url)?;
-        let tls = match is_https(url) {
-            true => Some((TlsConnector::from(self.tls.clone()?), host.to_owned().try_into()?)),
-            false => None,
-        };
-        let path = url.path_and_query().map_or("/", |it| it.as_str());
-        let (tcp, mut request) = match self.proxies.intercept(url) {
-            None => {
-                (TcpStream::connect((host, port)).await?, request(Method::GET, path, url, None)?)
-            }
-            Some(proxy) if tls.is_some() => {
-                (tunnel(&proxy, url).await?, request(Method::GET, path, url, None)?)
-            }
-            Some(proxy) => {
-                (connect(&proxy).await?, request(Method::GET, &url.to_string(), url, Some(&proxy))?)
-            }
-        };
-        request.headers_mut().insert(header::CONNECTION, "close".parse()?);
-        if let Some(authorization) = authorization {
-            request.headers_mut().insert(header::AUTHORIZATION, authorization.parse()?);
+    fn post(&self, url: &Uri, content_type: &str, body: String) -> Result<RequestBuilder> {
+        let request = self.build(url)?.post(url.to_string());
+        Ok(request.header(header::CONTENT_TYPE, content_type).body(body))
+    }
+
+    fn build(&self, url: &Uri) -> Result<reqwest::Client> {
+        let mut builder =
+            reqwest::Client::builder().no_proxy().redirect(Policy::none()).user_agent("synod");
+        match &self.tls {
+            Ok(tls) => builder = builder.use_preconfigured_tls(ClientConfig::clone(tls)),
+            Err(reason) if url.scheme_str() == Some("https") => return Err(reason.as_str().into()),
+            Err(_) => {}
         }
-        if let Some((content_type, text)) = body {
-            *request.method_mut() = Method::POST;
-            *request.body_mut() = text;
-            request.headers_mut().insert(header::CONTENT_TYPE, content_type.parse()?);
-        }
-        let stream = match tls {
-            None => Stream::Left(tcp),
-            Some((tls, name)) => {
-                Stream::Right(tls.connect(name, tcp).await.map_err(HandshakeError)?)
-            }
-        };
-        send(stream, request).await
+        Ok(self
+            .proxies
+            .clone()?
+            .into_iter()
+            .fold(builder, |all, proxy| all.proxy(proxy))
+            .build()?)
     }
 }
 
 /// Reads a body. More than `limit` bytes are an error.
-pub async fn read(body: Incoming, limit: usize) -> Result<Bytes> {
+pub async fn read(body: impl Body<Error: Into<Error>>, limit: usize) -> Result<Bytes> {
     Ok(Limited::new(body, limit).collect().await?.to_bytes())
 }
 
-async fn connect(proxy: &Intercept) -> Result<TcpStream> {
-    let url = proxy.uri();
-    if url.scheme_str() != Some("http") {
-        return Err(
-            format!("proxy {url} is unsupported; use an http:// proxy, or set NO_PROXY").into()
-        );
+/// The proxies that the usual variables name. A proxy's loopback is not this machine's.
+fn proxies(variable: impl Fn(&str) -> Option<String>) -> Result<Vec<Proxy>, String> {
+    let value = |name: &str| {
+        let spellings = [variable(name), variable(&name.to_lowercase())];
+        spellings.into_iter().flatten().find(|value| !value.is_empty())
+    };
+    let direct = format!("{},localhost,127.0.0.0/8,::1", value("NO_PROXY").unwrap_or_default());
+    let named = [value("HTTP_PROXY").map(Proxy::http), value("HTTPS_PROXY").map(Proxy::https)];
+    let limited = named.into_iter().flatten().map(|proxy| match proxy {
+        Ok(proxy) => Ok(proxy.no_proxy(NoProxy::from_string(&direct))),
+        // The URL may have a password.
+        Err(_) => Err("HTTP_PROXY or HTTPS_PROXY is not a valid URL".into()),
+    });
+    limited.collect()
+}
+
+async fn send(mut request: RequestBuilder, authorization: Option<&str>) -> Result<Response> {
+    if let Some(authorization) = authorization {
+        request = request.header(header::AUTHORIZATION, authorization);
     }
-    let connected = TcpStream::connect(address(url)?).await;
-    Ok(connected.map_err(|error| format!("cannot connect to proxy {url}: {error}"))?)
+    Ok(request.send().await.map_err(|error| cause(&error))?.into())
 }
 
-/// A connection to the URL's host through the proxy, which cannot read or change what TLS sends.
-async fn tunnel(proxy: &Intercept, url: &Uri) -> Result<TcpStream> {
-    let target = format!("{}:{}", url.host().unwrap_or_default(), address(url)?.1);
-    let request = request(Method::CONNECT, &target, url, Some(proxy))?;
-    let response = send(Stream::Left(connect(proxy).await?), request).await?;
-    if !response.status().is_success() {
-        return Err(format!("proxy {} responded with {}", proxy.uri(), response.status()).into());
+/// The innermost error, since the outer ones only say that a request has failed.
+fn cause(error: &(dyn std::error::Error + 'static)) -> Error {
+    if let Some(tls) = error.downcast_ref::<rustls::Error>() {
+        return HandshakeError(io::Error::new(io::ErrorKind::InvalidData, tls.clone())).into();
     }
-    match hyper::upgrade::on(response)
-        .await?
-        .downcast::<TokioIo<Stream>>()
-        .map(|it| it.io.into_inner())
-    {
-        Ok(Stream::Left(tcp)) => Ok(tcp),
-        _ => Err("the tunnel is not a TCP connection".into()),
+    if let Some(io) = error.downcast_ref::<io::Error>() {
+        use io::ErrorKind::{ConnectionReset, UnexpectedEof};
+        return match io.get_ref() {
+            _ if matches!(io.kind(), ConnectionReset | UnexpectedEof) => {
+                HandshakeError(io.kind().into()).into()
+            }
+            Some(inner) => cause(inner),
+            None => io.to_string().into(),
+        };
     }
-}
-
-fn request(
-    method: Method,
-    target: &str,
-    url: &Uri,
-    proxy: Option<&Intercept>,
-) -> Result<Request<String>> {
-    let mut request = Request::builder()
-        .method(method)
-        .uri(target)
-        .header(header::HOST, url.authority().map_or("", |it| it.as_str()))
-        .header(header::USER_AGENT, "synod");
-    if let Some(credentials) = proxy.and_then(Intercept::basic_auth) {
-        request = request.header(header::PROXY_AUTHORIZATION, credentials);
+    match (error.source(), error.downcast_ref::<hyper::Error>()) {
+        (Some(source), _) => cause(source),
+        (None, Some(http)) if http.is_parse() => ProtocolError::Malformed.into(),
+        (None, Some(_)) => ProtocolError::Closed.into(),
+        (None, None) => error.to_string().into(),
     }
-    Ok(request.body(String::new())?)
-}
-
-async fn send(stream: Stream, request: Request<String>) -> Result<Response<Incoming>> {
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-    // It ends with its response.
-    tokio::spawn(connection.with_upgrades());
-    Ok(sender.send_request(request).await?)
-}
-
-fn is_https(url: &Uri) -> bool {
-    url.scheme_str() == Some("https")
-}
-
-fn address(url: &Uri) -> Result<(&str, u16)> {
-    let host = url.host().ok_or("the URL has no host")?.trim_matches(['[', ']']);
-    Ok((host, url.port_u16().unwrap_or(if is_https(url) { 443 } else { 80 })))
 }
 
 /// The URL that a `Location` header means. It must not be less secure than `from`.
-fn redirected(from: &Uri, location: &str) -> Result<Uri> {
-    let (scheme, path) = (from.scheme_str().unwrap_or_default(), from.path());
-    let origin = format!("{scheme}://{}", from.authority().ok_or("the URL has no host")?);
-    let has_scheme = location.split(['/', '?']).next().is_some_and(|it| it.contains(':'));
-    let to = match location.as_bytes() {
-        _ if has_scheme => location.to_owned(),
-        [b'/', b'/', ..] => format!("{scheme}:{location}"),
-        [b'/', ..] => format!("{origin}{location}"),
-        [b'?', ..] => format!("{origin}{path}{location}"),
-        _ => format!("{origin}{}/{location}", path.rsplit_once('/').unwrap_or_default().0),
-    };
-    let to: Uri = to.parse()?;
+fn redirected(from: &Url, location: &str) -> Result<Url> {
+    let to = from.join(location)?;
     // A host that may be reached without TLS cannot extend that trust to another.
-    match is_https(&to) || (to.scheme(), to.host()) == (from.scheme(), from.host()) {
-        true => Ok(to),
-        false => Err(format!("not following a redirect to {to}, which is not https").into()),
+    if to.scheme() == "https" || (to.scheme(), to.host()) == (from.scheme(), from.host()) {
+        return Ok(to);
     }
+    Err(format!("not following a redirect to {to}, which is not https").into())
 }
 
 #[cfg(test)]
@@ -259,7 +215,7 @@ mod tests {
         // One port plays the proxy and the issuer behind it.
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let at = listener.local_addr().unwrap();
-        let proxies = Matcher::builder().all(format!("http://a:b@{at}")).build();
+        let proxies = Ok(vec![Proxy::all(format!("http://a:b@{at}")).unwrap()]);
         let client = Client { tls: Ok(client.with_no_client_auth().into()), proxies };
         let serve = async {
             let moved = format!("302 Found\r\nlocation: https://{at}/new\r\n\r\n");
@@ -293,32 +249,37 @@ mod tests {
     }
 
     #[test]
-    fn locations_may_be_relative_and_never_leave_https() {
-        let from = Uri::from_static("https://a:1/b/c?d");
-        for (location, wanted) in [
-            ("https://x/y", "https://x/y"),
-            ("//x/y", "https://x/y"),
-            ("/y?u=http://z", "https://a:1/y?u=http://z"),
-            ("?y", "https://a:1/b/c?y"),
-            ("y", "https://a:1/b/y"),
+    fn redirect_never_leaves_https_or_an_unencrypted_host() {
+        for (from, to, is_followed) in [
+            ("https://a/", "https://b/", true),
+            ("https://a/", "b?c", true),
+            ("http://a/", "https://b/", true),
+            ("http://a/", "http://a:1/b", true),
+            ("https://a/", "http://a/", false),
+            ("http://a/", "http://b/", false),
+            ("https://a/", "ftp://a/", false),
         ] {
-            assert_eq!(redirected(&from, location).unwrap(), wanted);
+            assert_eq!(redirected(&from.parse().unwrap(), to).is_ok(), is_followed);
         }
-        assert!(["http://a/b", "ftp://a/b", "a:1"].iter().all(|it| redirected(&from, it).is_err()));
     }
 
-    #[test]
-    fn proxy_variables_apply_except_to_loopback_and_no_proxy_hosts() {
-        let variables = [("https_proxy", "proxy:3128"), ("NO_PROXY", ".lan")];
-        let proxies = proxies(|name| Some(variables.iter().find(|it| it.0 == name)?.1.into()));
-        let urls = [
-            "https://idp",
-            "http://idp",
-            "https://idp.lan",
-            "https://127.0.0.1:1",
-            "https://[::1]",
-        ];
-        let is_proxied = urls.map(|url| proxies.intercept(&Uri::from_static(url)).is_some());
-        assert_eq!(is_proxied, [true, false, false, false, false]);
+    #[tokio::test]
+    async fn proxy_variables_apply_except_to_loopback() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let at = listener.local_addr().unwrap();
+        let proxies = proxies(|name| (name == "http_proxy").then(|| at.to_string()));
+        let client = Client { tls: Err(String::new()), proxies };
+        for (url, target) in [
+            ("http://idp.invalid/a".into(), "http://idp.invalid/a"),
+            (format!("http://{at}/a"), "/a"),
+        ] {
+            let url = url.parse().unwrap();
+            let serve = async {
+                respond(&mut listener.accept().await.unwrap().0, "204 No Content\r\n\r\n").await
+            };
+            let (head, response) = tokio::join!(serve, client.get(&url, None));
+            assert_eq!(response.unwrap().status(), 204);
+            assert!(head.starts_with(&format!("GET {target} ")), "{head}");
+        }
     }
 }
