@@ -7,7 +7,7 @@ use std::str::FromStr;
 use bytes::Bytes;
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, utf8_percent_encode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use synod_cli::{CommandError, CommandLine, CommandOutput, Effect};
 use synod_client::admin::Admin;
 use synod_client::{ClientConfig, Cluster};
@@ -31,20 +31,12 @@ pub(crate) struct Params(pub(crate) Vec<(String, String)>);
 impl Params {
     /// Parses `application/x-www-form-urlencoded`.
     pub(crate) fn parse(text: &[u8]) -> Result<Self, Problem> {
-        let decode = |part: &[u8]| {
-            let spaced: Vec<u8> =
-                part.iter().map(|&it| if it == b'+' { b' ' } else { it }).collect();
-            String::from_utf8(percent_decode(&spaced).collect())
-                .map_err(|_| Problem::bad_request("a parameter is not valid UTF-8"))
-        };
         let mut pairs = Vec::new();
-        for pair in text.split(|&byte| byte == b'&').filter(|pair| !pair.is_empty()) {
+        for pair in synod_http::form::pairs(text) {
             if pairs.len() == PARAMETERS {
                 return Err(Problem::bad_request(format!("more than {PARAMETERS} parameters")));
             }
-            let mut parts = pair.splitn(2, |&byte| byte == b'=');
-            let mut next = || decode(parts.next().unwrap_or_default());
-            pairs.push((next()?, next()?));
+            pairs.push(pair.map_err(|_| Problem::bad_request("a parameter is not valid UTF-8"))?);
         }
         Ok(Self(pairs))
     }

@@ -3,8 +3,8 @@
 //! A form names each value by its path, as in `Attribute.1.Name=DelaySeconds`. It is converted to
 //! the JSON of the same request, so that both protocols share all checks.
 
-use percent_encoding::percent_decode;
 use serde_json::{Map, Value};
+use synod_http::form;
 
 use crate::error::{Error, Kind, Result};
 use crate::input::{Input, MAX_VALUES, malformed};
@@ -26,16 +26,14 @@ type Fields = Map<String, Value>;
 /// Returns the operation and its parameters. A request may name its queue by its `path` alone.
 pub(crate) fn parse(path: &str, query: &str, body: &[u8]) -> Result<(String, Input)> {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body).trim_ascii();
-    let pairs =
-        [query.as_bytes(), body].into_iter().flat_map(|text| text.split(|byte| *byte == b'&'));
+    let pairs = form::pairs(query.as_bytes()).chain(form::pairs(body));
     let mut fields = Fields::new();
-    for (index, pair) in pairs.filter(|pair| !pair.is_empty()).enumerate() {
+    for (index, pair) in pairs.enumerate() {
         if index == MAX_VALUES {
             return Err(malformed("too many parameters"));
         }
-        let mut parts = pair.splitn(2, |byte| *byte == b'=');
-        let name = decode(parts.next().unwrap_or_default())?;
-        insert(&mut fields, &name, decode(parts.next().unwrap_or_default())?)?;
+        let (name, value) = pair.map_err(|_| malformed("it is not UTF-8"))?;
+        insert(&mut fields, &name, value)?;
     }
     let Some(Value::String(action)) = fields.remove("Action") else {
         return Err(missing_action());
@@ -52,11 +50,6 @@ pub(crate) fn missing_action() -> Error {
         "The request has neither the header X-Amz-Target nor the parameter Action. Load balancers \
          can check /readyz.",
     )
-}
-
-fn decode(text: &[u8]) -> Result<String> {
-    let spaced = Vec::from_iter(text.iter().map(|byte| if *byte == b'+' { b' ' } else { *byte }));
-    String::from_utf8(percent_decode(&spaced).collect()).or(Err(malformed("it is not UTF-8")))
 }
 
 fn insert(mut fields: &mut Fields, path: &str, value: String) -> Result<()> {

@@ -32,12 +32,9 @@ impl Target {
         };
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let segments = path.split('/').filter(|segment| !segment.is_empty()).map(decoded);
-        let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
-        let pairs =
-            pairs.map(|(name, value)| Ok((name.to_owned(), decoded(&value.replace('+', " "))?)));
         Ok(Target {
             segments: segments.collect::<Result<_>>()?,
-            parameters: Parameters(pairs.collect::<Result<_>>()?),
+            parameters: Parameters(form_urlencoded::parse(query.as_bytes()).into_owned().collect()),
         })
     }
 }

@@ -46,23 +46,24 @@ pub(super) enum Probe {
 
 impl Probe {
     pub(super) fn parse(encoding: Encoding, uri: &Uri) -> Option<Probe> {
-        let query = || uri.query().unwrap_or_default().split('&');
+        let query = || form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
+        let has = |name: &str, value: &str| query().any(|pair| pair == (name.into(), value.into()));
         match (encoding, uri.path()) {
             (Encoding::Grpc, "/grpc.health.v1.Health/Check") => Some(Probe::GrpcCheck),
             (Encoding::Grpc, "/grpc.health.v1.Health/Watch") => Some(Probe::GrpcWatch),
             (Encoding::Grpc, _) => None,
             (Encoding::Json, "/health") => {
-                Some(Probe::Health { is_serializable: query().any(|it| it == "serializable=true") })
+                Some(Probe::Health { is_serializable: has("serializable", "true") })
             }
             (Encoding::Json, path) => {
                 let (rest, all) =
                     CHECKS.iter().find_map(|(root, all)| Some((path.strip_prefix(root)?, all)))?;
-                let is_included = |name: &&str| !query().any(|it| it == format!("exclude={name}"));
+                let is_included = |name: &&str| !has("exclude", name);
                 let names = match rest {
                     "" => all.iter().copied().filter(is_included).collect(),
                     _ => vec![*all.iter().find(|name| rest == format!("/{name}"))?],
                 };
-                let is_verbose = query().any(|it| it.split('=').next() == Some("verbose"));
+                let is_verbose = query().any(|(name, _)| name == "verbose");
                 Some(Probe::Checks { names, is_verbose })
             }
         }

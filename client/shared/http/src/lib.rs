@@ -1,5 +1,7 @@
 //! Synod's rules for HTTP requests: proxies, redirects and size limits. Callers set the timeouts.
 
+pub mod form;
+
 use std::io;
 use std::sync::Arc;
 
