@@ -1,20 +1,24 @@
 //! The terminal progress display of long-running commands.
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 use std::time::{Duration, Instant};
+
+use indicatif::{ProgressBar, ProgressStyle};
 
 /// How often the line changes.
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// Cells of the bar.
-const WIDTH: u64 = 30;
+const TEXT: &str = "{wide_msg}";
+const LONG_BAR: &str = "[{bar:30}] {percent:>3} %  {wide_msg}";
+const SHORT_BAR: &str = "[{bar:10}] {percent:>3} %  {wide_msg}";
 
 /// A line on standard error: a bar where the end is known, else a count.
 #[derive(Debug)]
 pub struct Progress {
     what: &'static str,
     total: Option<u64>,
-    shown: Option<Instant>,
+    /// The line, and when it last changed.
+    shown: Option<(ProgressBar, Instant)>,
     is_on: bool,
 }
 
@@ -33,13 +37,26 @@ impl Progress {
 
     /// So many are done.
     pub(crate) fn show(&mut self, count: u64) {
-        let (total, what) = (self.total, self.what);
-        self.draw(|| line(count, total, what));
+        let what = self.what;
+        match self.total.filter(|total| *total > 0) {
+            Some(total) => {
+                self.update(LONG_BAR, count, total, || format!("{count}/{total} {what}"))
+            }
+            None => self.draw(|| format!("{count} {what}")),
+        }
     }
 
     /// Such a part is done, and there is more to say than a count.
     pub(crate) fn show_part(&mut self, done: u64, total: u64, text: &str) {
-        self.draw(|| format!("{}  {text}", bar(done, total.max(1), WIDTH / 3)));
+        self.update(SHORT_BAR, done, total, || text.into());
+    }
+
+    /// Shows a text, after a bar if the total is known. `text` is called only when it is shown.
+    pub fn show_with(&mut self, done: u64, text: impl FnOnce() -> String) {
+        match self.total {
+            Some(total) => self.update(SHORT_BAR, done, total, text),
+            None => self.draw(text),
+        }
     }
 
     /// Whether the line is shown.
@@ -47,19 +64,32 @@ impl Progress {
         self.is_on
     }
 
-    /// Replaces the line, unless it has changed recently.
-    pub fn draw(&mut self, line: impl FnOnce() -> String) {
-        if self.is_on && self.shown.is_none_or(|at| at.elapsed() >= INTERVAL) {
-            self.shown = Some(Instant::now());
-            let _ = write!(io::stderr(), "\r{}\x1b[K", line());
-        }
+    /// Shows a text alone.
+    pub(crate) fn draw(&mut self, text: impl FnOnce() -> String) {
+        self.update(TEXT, 0, 0, text);
     }
 
     /// Clears the line for other text.
     pub(crate) fn clear(&mut self) {
-        if self.shown.take().is_some() {
-            let _ = write!(io::stderr(), "\r\x1b[K");
+        if let Some((bar, _)) = self.shown.take() {
+            bar.finish_and_clear();
         }
+    }
+
+    /// Replaces the line, unless it has changed recently.
+    fn update(&mut self, template: &str, done: u64, total: u64, text: impl FnOnce() -> String) {
+        if !self.is_on || self.shown.as_ref().is_some_and(|(_, at)| at.elapsed() < INTERVAL) {
+            return;
+        }
+        let bar = self.shown.take().map_or_else(ProgressBar::no_length, |(bar, _)| bar);
+        let style = ProgressStyle::with_template(template).expect("the templates are constants");
+        bar.set_style(style.progress_chars("#."));
+        bar.update(|state| {
+            state.set_len(total.max(1));
+            state.set_pos(done);
+        });
+        bar.set_message(text());
+        self.shown = Some((bar, Instant::now()));
     }
 }
 
@@ -69,34 +99,23 @@ impl Drop for Progress {
     }
 }
 
-fn line(count: u64, total: Option<u64>, what: &str) -> String {
-    let Some(total) = total.filter(|&total| total > 0) else { return format!("{count} {what}") };
-    format!("{}  {count}/{total} {what}", bar(count.min(total), total, WIDTH))
-}
-
-/// A bar of `width` cells and a percentage. `done` is at most `total`, which is not 0.
-pub fn bar(done: u64, total: u64, width: u64) -> String {
-    // In 128 bits: a total may be any offset.
-    let part = |of: u64| (u128::from(done) * u128::from(of) / u128::from(total)) as usize;
-    format!(
-        "[{}{}] {:3} %",
-        "#".repeat(part(width)),
-        ".".repeat(width as usize - part(width)),
-        part(100)
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_bar_fills_up_and_never_overflows() {
-        assert_eq!(line(7, None, "records"), "7 records");
-        assert_eq!(line(7, Some(0), "records"), "7 records");
-        let half = format!("[{}{}]  50 %  5/10 topics", "#".repeat(15), ".".repeat(15));
-        assert_eq!(line(5, Some(10), "topics"), half);
-        assert!(line(11, Some(10), "topics").contains("100 %"));
-        assert!(line(u64::MAX, Some(u64::MAX), "records").contains("100 %"));
+    fn count_shows_its_total_if_there_is_one() {
+        for (total, expected) in [
+            (None, "7 topics"),
+            (Some(0), "7 topics"),
+            (Some(u64::MAX), "7/18446744073709551615 topics"),
+        ] {
+            let mut progress = Progress { what: "topics", total, shown: None, is_on: true };
+            progress.show(7);
+            assert_eq!(progress.shown.as_ref().unwrap().0.message(), expected);
+            progress.clear();
+            progress.show_part(1, 2, "half");
+            assert_eq!(progress.shown.as_ref().unwrap().0.position(), 1);
+        }
     }
 }
