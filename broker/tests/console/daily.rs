@@ -132,8 +132,8 @@ fn cluster_setting_is_changed_and_shown_on_a_broker() {
     let (_broker, browser) = start();
     let (page, form) = (browser.open("settings"), "settings?setting=log.retention.ms");
     let page = browser.confirm(&page, form, &[("value", "9d")], "synod cluster config set");
-    browser.open("broker?id=1&settings=true").has(&["Controller", "777600000 (9 d) Cluster"]);
-    assert!(!browser.confirm(&page, form, &[], "config unset").shows("(9 d)"));
+    browser.open("broker?id=1&settings=true").has(&["Controller", "777600000 (9d) Cluster"]);
+    assert!(!browser.confirm(&page, form, &[], "config unset").shows("(9d)"));
     assert_eq!(browser.0.get(&format!("/console/broker?id={}", encoded(HOSTILE))).status, 404);
 }
 

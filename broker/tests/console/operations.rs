@@ -49,7 +49,7 @@ fn groups(browser: &Browser, broker: &Broker) {
     let link = browser.open("groups").has(&[ESCAPED]).attribute("href", "group?");
     let page = browser.open(&link);
     page.has(&["Record lag 2", "No members"]);
-    assert!(!page.shows("Time lag –") && !page.shows("Time lag 0 ms"), "{}", page.0);
+    assert!(!page.shows("Time lag –") && !page.shows("Time lag 0s"), "{}", page.0);
     eventually(|| {
         feed(broker, &["produce", "orders"], b"more\n");
         browser.open(&link).shows("Trend Grows by")
@@ -79,7 +79,7 @@ fn queues(browser: &Browser, broker: &Broker) {
     let page = browser.submit(&browser.open("queues"), "queue-create", &fields);
     page.has(&["synod queue create jobs --ordering key", "No workers"]);
     browser.submit(&page, "queue-alter", &[("max-deliveries", "3")]).has(&[
-        "Ordering In order for each key Lock duration 30 s Delivery limit 3 First backoff 5.0 s",
+        "Ordering In order for each key Lock duration 30s Delivery limit 3 First backoff 5s",
     ]);
     browser.open("dead-letters?id=jobs").has(&["No dead letters"]);
     feed(broker, &["produce", "jobs", "--key", HOSTILE], b"failed job\n");

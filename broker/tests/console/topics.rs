@@ -88,7 +88,7 @@ fn topics_are_created_changed_and_deleted(browser: &Browser, broker: &Broker) {
     browser.open("topics").has(&["first In sync 3 1"]);
 
     let settings = browser.open("topic-settings?name=first");
-    settings.has(&["segment.ms 3600000 (1 h) Topic"]);
+    settings.has(&["segment.ms 3600000 (1h) Topic"]);
     browser.submit(&settings, "topic-settings?name=first&amp;setting=segment.ms&amp;reset", &[]);
     produce(&browser.0, "first", [json!({"value": "a"})]);
     let emptying = [("setting", "retention.bytes"), ("value", "0")];

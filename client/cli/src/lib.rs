@@ -74,7 +74,7 @@ pub use synod_client::text_of_file;
 use terminal::output;
 pub use terminal::output::escaped_json;
 #[doc(hidden)]
-pub use terminal::progress;
+pub use terminal::{ progress};
 
 /// A command that talks to a cluster.
 #[derive(Debug, Subcommand)]

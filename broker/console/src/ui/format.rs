@@ -1,6 +1,7 @@
 //! Human-readable formatting of numbers and times.
 
 use jiff::Timestamp;
+use synod_cli::amounts;
 
 /// `1,234,567`
 pub(crate) fn count(number: i64) -> String {
@@ -22,32 +23,12 @@ pub(crate) fn counted(number: i64, noun: &str) -> String {
 
 /// `1.5 MiB`
 pub(crate) fn bytes(bytes: i64) -> String {
-    let mut value = bytes as f64;
-    for unit in ["B", "KiB", "MiB", "GiB", "TiB", "PiB"] {
-        if value.abs() < 1023.5 {
-            let decimals = usize::from(unit != "B" && value.abs() < 99.95);
-            return format!("{value:.decimals$} {unit}");
-        }
-        value /= 1024.0;
-    }
-    format!("{value:.1} EiB")
+    amounts::bytes(bytes.try_into().ok())
 }
 
-/// `250 ms`, `4.2 s`, `3 min 5 s`, `2 h 10 min`, `3 d 4 h`
+/// `250ms`, `3m05s`, `4d`
 pub(crate) fn duration(ms: i64) -> String {
-    let seconds = ms / 1000;
-    let two = |large: i64, large_unit, small: i64, small_unit| match small {
-        0 => format!("{large} {large_unit}"),
-        _ => format!("{large} {large_unit} {small} {small_unit}"),
-    };
-    match seconds {
-        ..1 => format!("{ms} ms"),
-        1..10 => format!("{:.1} s", ms as f64 / 1000.0),
-        10..60 => format!("{seconds} s"),
-        60..3600 => two(seconds / 60, "min", seconds % 60, "s"),
-        3600..86_400 => two(seconds / 3600, "h", seconds / 60 % 60, "min"),
-        _ => two(seconds / 86_400, "d", seconds / 3600 % 24, "h"),
-    }
+    amounts::duration(ms.try_into().unwrap_or(0))
 }
 
 /// `2026-01-31 12:00:00.000`, in UTC, for milliseconds since 1970.
@@ -71,11 +52,8 @@ mod tests {
     #[test]
     fn extreme_numbers_are_formatted() {
         assert_eq!([count(999), count(i64::MIN)], ["999", "-9,223,372,036,854,775,808"]);
-        assert_eq!([bytes(1023), bytes(1536), bytes(i64::MAX)], ["1023 B", "1.5 KiB", "8.0 EiB"]);
-        assert_eq!(
-            [duration(999), duration(4200), duration(7_800_000)],
-            ["999 ms", "4.2 s", "2 h 10 min"]
-        );
+        assert_eq!([bytes(1023), bytes(1536), bytes(-1)], ["1023 B", "1.5 KiB", "-"]);
+        assert_eq!([duration(999), duration(4200), duration(7_800_000)], ["999ms", "4s", "2h10m"]);
         assert_eq!([time(1), time(i64::MAX)], ["1970-01-01 00:00:00.001", "9223372036854775807"]);
     }
 }

@@ -1,7 +1,7 @@
 //! Human-readable sizes, durations and counts.
 
 /// A size for people.
-pub(crate) fn bytes(size: Option<u64>) -> String {
+pub fn bytes(size: Option<u64>) -> String {
     const UNITS: [&str; 6] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
     let Some(size) = size else { return "-".into() };
     let mut unit = 0;
@@ -13,13 +13,21 @@ pub(crate) fn bytes(size: Option<u64>) -> String {
     if unit == 0 { format!("{size} B") } else { format!("{rest:.1} {}", UNITS[unit]) }
 }
 
-/// A duration in its two largest units, such as `3h07m`.
-pub(crate) fn duration(ms: u64) -> String {
+/// A duration in its two largest units, such as `3h07m` or `4d`.
+pub fn duration(ms: u64) -> String {
     match ms / 1000 {
+        0 if ms > 0 => format!("{ms}ms"),
         seconds @ ..60 => format!("{seconds}s"),
-        seconds @ 60..3600 => format!("{}m{:02}s", seconds / 60, seconds % 60),
-        seconds @ 3600..86_400 => format!("{}h{:02}m", seconds / 3600, seconds / 60 % 60),
-        seconds => format!("{}d{:02}h", seconds / 86_400, seconds / 3600 % 24),
+        seconds @ 60..3600 => two_units(seconds / 60, 'm', seconds % 60, 's'),
+        seconds @ 3600..86_400 => two_units(seconds / 3600, 'h', seconds / 60 % 60, 'm'),
+        seconds => two_units(seconds / 86_400, 'd', seconds / 3600 % 24, 'h'),
+    }
+}
+
+fn two_units(large: u64, large_unit: char, small: u64, small_unit: char) -> String {
+    match small {
+        0 => format!("{large}{large_unit}"),
+        _ => format!("{large}{large_unit}{small:02}{small_unit}"),
     }
 }
 
@@ -43,6 +51,6 @@ mod tests {
     #[test]
     fn a_duration_is_shown_in_its_two_largest_units() {
         let shown = [999, 59_999, 61_000, 11_220_000, 183_600_000].map(duration);
-        assert_eq!(shown, ["0s", "59s", "1m01s", "3h07m", "2d03h"]);
+        assert_eq!(shown, ["999ms", "59s", "1m01s", "3h07m", "2d03h"]);
     }
 }

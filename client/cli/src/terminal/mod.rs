@@ -1,6 +1,6 @@
 //! A command's interaction with its user: output, prompts, progress bars and signals.
 
-pub(crate) mod amounts;
+pub mod amounts;
 pub(crate) mod each;
 pub(crate) mod embedded;
 pub(crate) mod output;

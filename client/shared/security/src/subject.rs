@@ -40,7 +40,7 @@ pub fn normalized(name: &str) -> String {
         let text = text.as_deref().unwrap_or(value);
         if keyword.eq_ignore_ascii_case("EMAILADDRESS") && text.len() < 128 {
             // It has no keyword in RFC 2253, so it is written as DER: an IA5String.
-            let hex = hex::encode(&text);
+            let hex = hex::encode(text);
             return format!("1.2.840.113549.1.9.1=#16{:02x}{hex}{separator}", text.len());
         }
         let value = if quoted.is_some() { escaped(text) } else { value.into() };

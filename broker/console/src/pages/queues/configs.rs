@@ -79,7 +79,7 @@ mod tests {
     #[test]
     fn values_are_in_words_unless_they_are_unknown() {
         for (name, value, words) in [
-            ("share.record.max.age.ms", "345600000", "4 d"),
+            ("share.record.max.age.ms", "345600000", "4d"),
             ("share.retry.backoff.ms", "0", "None"),
             ("share.delivery.count.limit", "32767", "Unlimited"),
             ("share.delivery.count.limit", "3", "3"),
