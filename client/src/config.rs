@@ -14,28 +14,27 @@ use crate::security::{LastDenial, Sasl, Tls};
 /// ```
 #[derive(Debug, Clone)]
 pub struct ClientConfig {
-    #[doc(hidden)]
+    /// The bootstrap addresses.
     pub brokers: Vec<Box<str>>,
     pub(crate) client_id: Box<str>,
-    #[doc(hidden)]
+    /// The time limit for opening one connection.
     pub connect_timeout: Duration,
-    #[doc(hidden)]
+    /// The time limit for one request.
     pub request_timeout: Duration,
-    #[doc(hidden)]
+    /// The time limit for an operation with all its retries.
     pub operation_timeout: Duration,
     pub(crate) suspect_after: Duration,
     pub(crate) metadata_max_age: Duration,
     pub(crate) backoff_first: Duration,
     pub(crate) backoff_max: Duration,
     pub(crate) max_response_size: usize,
-    #[doc(hidden)]
+    /// `None` connects without TLS.
     pub tls: Option<Tls>,
-    #[doc(hidden)]
+    /// `None` does not authenticate with SASL.
     pub sasl: Option<Sasl>,
     /// The signed address for which a broker's console acts.
-    #[doc(hidden)]
     pub caller: Option<Box<str>>,
-    #[doc(hidden)]
+    /// The permission that a broker last found missing.
     pub last_denial: LastDenial,
 }
 
@@ -133,7 +132,6 @@ impl ClientConfig {
     }
 
     /// Validates the settings without using the network.
-    #[doc(hidden)]
     pub fn validate(&self) -> Result<(), Error> {
         if self.brokers.is_empty() {
             return Err(Error::config(

@@ -223,13 +223,11 @@ impl Error {
     }
 
     /// Whether this is a TLS or SASL failure.
-    #[doc(hidden)]
     pub fn is_distrust(&self) -> bool {
         matches!(self, Self::Tls { .. } | Self::Authentication { .. })
     }
 
     /// Builds the error for a response code. Prefers the broker's message to the standard one.
-    #[doc(hidden)]
     pub fn broker(code: ErrorCode, context: impl Into<Box<str>>, message: Option<&str>) -> Self {
         let message = match message {
             Some(message) if !message.is_empty() => message,
@@ -239,7 +237,6 @@ impl Error {
     }
 
     /// `Ok` for no error, else the error for this code.
-    #[doc(hidden)]
     pub fn check(
         code: ErrorCode,
         context: impl FnOnce() -> String,
@@ -249,7 +246,6 @@ impl Error {
     }
 
     /// Builds the error for an invalid setting or argument.
-    #[doc(hidden)]
     pub fn config(reason: impl Into<String>) -> Self {
         Self::Config(reason.into().into())
     }

@@ -23,8 +23,6 @@
 //!
 //! The whole API is cancellation-safe: dropping a future leaves the client in a consistent state.
 //! Broker responses are untrusted, and their sizes are checked before memory is allocated.
-//!
-//! Items marked `#[doc(hidden)]` exist for Synod's other packages, and are not a stable API.
 
 #![deny(missing_docs)]
 // Requests are built so that they stay valid when the codec's messages gain fields.
@@ -40,7 +38,6 @@ pub mod admin;
 pub mod cluster;
 pub mod consumer;
 #[cfg(unix)]
-#[doc(hidden)]
 pub mod hangup;
 pub mod history;
 pub mod producer;
@@ -48,7 +45,6 @@ pub mod security;
 
 pub use cluster::Cluster;
 pub use config::ClientConfig;
-#[doc(hidden)]
 pub use connection::Versions;
 pub use connection::{Connection, Pending};
 pub use error::{Error, Remedy};

@@ -24,9 +24,7 @@ mod thread;
 mod tokens;
 mod ui;
 
-#[doc(hidden)]
 pub use oidc::Provider;
 pub use settings::{PasswordVersions, Settings};
 pub use thread::{Body, Console};
-#[doc(hidden)]
 pub use tokens::Tokens;

@@ -34,7 +34,7 @@ pub struct Settings {
     pub password_versions: PasswordVersions,
     /// This broker's addresses for the commands that pages show. `:PORT` has the page's host.
     pub advertised: Vec<String>,
-    #[doc(hidden)]
+    /// Verifies the bearer tokens of the API and of single sign-on.
     pub tokens: Option<Tokens>,
     pub(crate) is_cut_off: Hook<Arc<dyn Fn() -> bool + Send + Sync>>,
     pub(crate) sign_caller: Hook<SignCaller>,
@@ -97,19 +97,16 @@ impl Settings {
     }
 
     /// Enables the routes that send, receive and acknowledge jobs.
-    #[doc(hidden)]
     pub fn with_jobs(self, jobs: JobsOf) -> Self {
         Self { jobs: Some(Hook(jobs)), ..self }
     }
 
     /// Lets slow pages fail early while the broker reaches no majority.
-    #[doc(hidden)]
     pub fn with_majority_check(self, is_cut_off: Arc<dyn Fn() -> bool + Send + Sync>) -> Self {
         Self { is_cut_off: Hook(is_cut_off), ..self }
     }
 
     /// Makes ACLs with a host apply to the caller's address.
-    #[doc(hidden)]
     pub fn with_signed_callers(self, sign_caller: SignCaller) -> Self {
         Self { sign_caller: Hook(sign_caller), ..self }
     }

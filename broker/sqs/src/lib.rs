@@ -13,7 +13,6 @@
 mod attributes;
 mod error;
 mod form;
-#[doc(hidden)]
 pub mod fuzz;
 mod input;
 mod message;

@@ -300,9 +300,6 @@ fn every_public_type_of_the_client_has_an_example() {
             let kinds = ["pub struct ", "pub enum ", "pub trait ", "pub type "];
             if line.starts_with("///") {
                 has_example |= line.contains("```");
-            } else if line == "#[doc(hidden)]" {
-                // A hidden type is not part of the documented API.
-                has_example = true;
             } else if kinds.iter().any(|kind| line.starts_with(kind)) {
                 count += 1;
                 if !has_example {

@@ -13,10 +13,10 @@ mod commands;
 mod files;
 mod inspection;
 mod reassignment;
-#[doc(hidden)]
+#[allow(missing_docs, reason = "what names and types say is not repeated")]
 pub mod records;
 mod registry;
-#[doc(hidden)]
+#[allow(missing_docs, reason = "what names and types say is not repeated")]
 pub mod reports;
 mod terminal;
 
@@ -26,7 +26,6 @@ pub use access::admin_args::AdminArgs;
 pub use access::connect::Connect;
 pub use access::{Access, config_from_file};
 pub use arguments::schedule::ScheduleArgs;
-#[doc(hidden)]
 pub use arguments::topic_names::suggesting;
 pub use arguments::units::plain_setting_value;
 use clap::Subcommand;
@@ -42,7 +41,6 @@ pub use commands::cluster::config::OtherSettings;
 pub use commands::consume::{ConsumeArgs, GroupProtocol, Isolation};
 pub use commands::diagnostics::{Diagnostic, DiagnosticsArgs};
 pub use commands::doctor::args::DoctorArgs;
-#[doc(hidden)]
 pub use commands::doctor::findings;
 pub use commands::group::args::GroupCommand;
 pub use commands::kv::{KvCommand, LeaseCommand, LockArgs, StoreArgs, StoreCommand};
@@ -50,7 +48,6 @@ pub use commands::mirror::MirrorCommand;
 pub use commands::produce::ProduceArgs;
 pub use commands::profile::ProfileArgs;
 pub use commands::queue::QueueCommand;
-#[doc(hidden)]
 pub use commands::queue::pending::PendingLetters;
 pub use commands::quota::QuotaCommand;
 pub use commands::schema::SchemaCommand;
@@ -61,20 +58,17 @@ use commands::{
     acl, cluster, consume, doctor, group, produce, profile, quota, topic, transaction, user,
 };
 pub use files::atomic_file::replace_file;
-#[doc(hidden)]
 pub use files::owner::create_files_as_broker;
 pub use files::properties::{Property, read_properties};
 pub use files::toml_text::{text_of_toml, toml_error};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
-#[doc(hidden)]
 pub use inspection::features::TopicFeatures;
 pub use registry::EncodeOptions;
 pub use synod_client::text_of_file;
 
 use terminal::output;
 pub use terminal::output::escaped_json;
-#[doc(hidden)]
-pub use terminal::{ progress};
+pub use terminal::{amounts, progress};
 
 /// A command that talks to a cluster.
 #[derive(Debug, Subcommand)]

@@ -15,16 +15,26 @@ use crate::Error;
 /// The resource type of a broker. With an empty name, it stands for all brokers.
 const BROKER: i8 = 4;
 
+/// A setting with the broker's description of it.
+///
+/// ```no_run
+/// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
+/// for setting in admin.broker_settings(1).await? {
+///     println!("{}: {}", setting.entry.name, setting.description);
+/// }
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct BrokerSetting {
+    /// Its name, value and source.
     pub entry: ConfigEntry,
+    /// Empty if the broker has none.
     pub description: String,
 }
 
 impl BrokerSetting {
     /// Whether Synod stores the setting only for the sake of Kafka's tools.
-    #[doc(hidden)]
     pub fn is_ignored(&self) -> bool {
         self.description.starts_with("Ignored.")
     }
@@ -32,13 +42,11 @@ impl BrokerSetting {
 
 impl Admin {
     /// All settings of one broker. The request is not retried.
-    #[doc(hidden)]
     pub async fn broker_settings(&self, id: i32) -> Result<Vec<BrokerSetting>, Error> {
         self.documented_settings(&ConfigResource::Broker(id)).await
     }
 
     /// As [`Admin::describe_config`], with descriptions and without retries.
-    #[doc(hidden)]
     pub async fn documented_settings(
         &self,
         resource: &ConfigResource,
@@ -70,7 +78,6 @@ impl Admin {
     }
 
     /// As [`Admin::alter_config`], for all brokers.
-    #[doc(hidden)]
     pub async fn alter_cluster_config(
         &self,
         changes: &[ConfigChange],

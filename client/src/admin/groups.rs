@@ -279,7 +279,6 @@ impl Admin {
     }
 
     /// As [`Self::group_offsets`], without waiting for transactions: one may hang.
-    #[doc(hidden)]
     pub async fn group_offsets_now(
         &self,
         id: &str,

@@ -88,7 +88,6 @@ impl Admin {
     /// A coordinator tracks a partition from before a transaction's first record until after its
     /// marker. So a transaction hangs if it is open both before and after the check that no
     /// coordinator tracks it.
-    #[doc(hidden)]
     pub async fn hanging_in(
         &self,
         partitions: Vec<TopicPartition>,

@@ -20,7 +20,6 @@ use crate::Error;
 
 const WORKERS_TIMEOUT: Duration = Duration::from_secs(2);
 
-#[doc(hidden)]
 impl Admin {
     /// Whether the cluster serves these operations.
     pub fn has_job_commands(&self) -> BoxFuture<'_, Result<bool, Error>> {
@@ -107,6 +106,7 @@ impl Admin {
         })
     }
 
+    /// Creates, lists or deletes access keys of the SQS API.
     pub fn key_command(&self, command: KeyCommand) -> BoxFuture<'_, Result<Vec<AccessKey>, Error>> {
         Box::pin(async move { self.command("access key", &command).await })
     }

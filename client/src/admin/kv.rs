@@ -14,7 +14,6 @@ struct Registered {
 
 impl Admin {
     /// Returns the URLs of the brokers' etcd listeners, with those of lost brokers last.
-    #[doc(hidden)]
     pub async fn kv_urls(&self) -> Result<Vec<String>, Error> {
         let request =
             DescribeClusterRequest { endpoint_type: 1, synod: true, ..Default::default() };

@@ -65,7 +65,7 @@ impl Admin {
         Ok(self.lags(partitions, &offsets, max_fetches).await)
     }
 
-    #[doc(hidden)]
+    /// As [`Admin::group_lag`], for offsets that the caller already has.
     pub async fn lags(
         &self,
         partitions: BTreeSet<TopicPartition>,

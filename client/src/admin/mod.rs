@@ -39,7 +39,6 @@ mod topics;
 mod transactions;
 mod users;
 
-#[doc(hidden)]
 pub use broker_settings::BrokerSetting;
 pub use cluster::{ClusterDescription, LogDir, ReplicaSize};
 pub use compaction::ReplicaCompaction;

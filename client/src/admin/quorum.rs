@@ -209,7 +209,6 @@ impl Admin {
 
     /// The brokers that `broker` has rejected because their data directory is an older copy. Only
     /// a broker that was connected to them knows that.
-    #[doc(hidden)]
     pub async fn older_copies_rejected_by(&self, broker: i32) -> Result<Vec<i32>, Error> {
         let response = self.cluster.broker(broker).await?.send(&statuses_request()).await?;
         Error::check(response.error_code, || "cluster".into(), response.error_message.as_deref())?;
@@ -222,7 +221,6 @@ impl Admin {
     ///
     /// # Errors
     /// No broker responded.
-    #[doc(hidden)]
     pub async fn metadata_voters(&self) -> Result<(Vec<i32>, Vec<i32>), Error> {
         use synod_wire::messages::describe_quorum::{
             DescribeQuorumRequest, PartitionRequest, TopicRequest,
@@ -261,7 +259,6 @@ impl Admin {
     }
 
     /// As [`Admin::replicas`], with the fault that comes with the replica of the metadata log.
-    #[doc(hidden)]
     pub async fn replicas_and_fault(
         &self,
         broker: i32,

@@ -64,7 +64,6 @@ impl Admin {
     }
 
     /// As [`Admin::reassign`], with different replicas for each partition.
-    #[doc(hidden)]
     pub async fn reassign_each(
         &self,
         partitions: &[TopicPartition],

@@ -53,14 +53,12 @@ impl Cluster {
     /// Sends read requests to the controller first, for the length of the request timeout: other
     /// brokers learn of a change after it is acknowledged. The preference expires because a former
     /// controller that is cut off from the cluster still reports itself as the controller.
-    #[doc(hidden)]
     pub fn prefer_controller(&self) {
         self.state().controller_preferred_at = Some(Instant::now());
     }
 
     /// Sends a read request to any broker. If that broker is unresponsive, also sends it to another
     /// and uses the first response, so a hung broker causes only a short delay.
-    #[doc(hidden)]
     pub async fn ask_any<R: Request>(&self, request: &R) -> Result<R::Response, Error> {
         let since = self.state().controller_preferred_at;
         let is_preferred = since.is_some_and(|it| it.elapsed() < self.inner.config.request_timeout);

@@ -299,7 +299,6 @@ impl Cluster {
     ///
     /// # Errors
     /// The error of the last attempt.
-    #[doc(hidden)]
     pub async fn retry<T, F>(&self, mut attempt: impl FnMut() -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,

@@ -153,7 +153,6 @@ impl Connection {
     }
 
     /// The API versions that the broker supports.
-    #[doc(hidden)]
     pub fn versions(&self) -> &Versions {
         &self.shared.versions
     }
@@ -179,7 +178,6 @@ impl Connection {
 
     /// Like [`Connection::send`], in the highest version up to `last` that the broker knows, even
     /// if this client would choose a lower one.
-    #[doc(hidden)]
     pub async fn send_up_to<R: Request>(
         &self,
         last: i16,

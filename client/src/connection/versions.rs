@@ -29,8 +29,15 @@ const LAST_SPOKEN: [(ApiKey, i16); 8] = [
 ];
 
 /// The broker's version range of each API.
+///
+/// ```
+/// use synod_client::Versions;
+/// use synod_client::wire::messages::metadata::MetadataRequest;
+///
+/// let versions = Versions::of([(3, 0..=9)]);
+/// assert_eq!(versions.choose::<MetadataRequest>("broker:9092").ok(), Some(9));
+/// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Versions {
     ranges: BTreeMap<i16, RangeInclusive<i16>>,
     /// Synod's cluster version when the connection was opened; 0 for other brokers.
@@ -38,7 +45,7 @@ pub struct Versions {
 }
 
 impl Versions {
-    #[doc(hidden)]
+    /// A broker with these ranges, by API key.
     pub fn of(ranges: impl IntoIterator<Item = (i16, RangeInclusive<i16>)>) -> Self {
         Self { ranges: ranges.into_iter().collect(), cluster_version: 0 }
     }
@@ -57,7 +64,6 @@ impl Versions {
     }
 
     /// The highest version of `R` that both sides know.
-    #[doc(hidden)]
     pub fn choose<R: Request>(&self, address: &str) -> Result<i16, Error> {
         let ours = LAST_SPOKEN.iter().find(|(key, _)| *key == R::KEY);
         self.choose_up_to::<R>(ours.map_or(*R::VERSIONS.end(), |(_, end)| *end), address)

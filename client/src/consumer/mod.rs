@@ -26,7 +26,6 @@ mod fetching;
 pub(crate) mod group;
 mod grouped;
 mod inquiry;
-#[doc(hidden)]
 pub mod pattern;
 pub(crate) mod peek;
 mod position;
@@ -64,7 +63,6 @@ pub use group::config::{GroupConfig, GroupProtocol};
 pub use group::offsets::CommittedOffset;
 pub use grouped::ConsumerEvent;
 pub use position::Start;
-#[doc(hidden)]
 pub use position::resolve;
 pub use share::{
     Acknowledgement, AcknowledgementMode, Confirmation, ShareConfig, ShareConsumer, ShareRecord,
@@ -107,14 +105,13 @@ pub struct ConsumerRecord {
 }
 
 impl ConsumerRecord {
-    #[doc(hidden)]
+    /// A decoded record with its place in the cluster.
     pub fn new(topic: Arc<str>, partition: i32, leader_epoch: i32, record: Record) -> Self {
         let Record { offset, timestamp, key, value, headers } = record;
         Self { topic, partition, offset, leader_epoch, timestamp, key, value, headers }
     }
 
     /// Bytes of memory that the key, the value and the headers take.
-    #[doc(hidden)]
     pub fn size(&self) -> usize {
         let size = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
         let headers = self.headers.iter().map(|it| size_of_val(it) + it.0.len() + size(&it.1));

@@ -173,7 +173,6 @@ impl Position {
 }
 
 /// Resolves each partition's [`Start`] to an offset. Boxed so that it is compiled only once.
-#[doc(hidden)]
 pub fn resolve<'a>(
     cluster: &'a Cluster,
     starts: &'a BTreeMap<TopicPartition, Start>,

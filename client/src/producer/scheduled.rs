@@ -38,7 +38,6 @@ impl Producer {
 
     /// Gives a record the partition in which its schedule id is pending, and cancels the id in any
     /// others. A record without an id stays as it is.
-    #[doc(hidden)]
     pub async fn route_scheduled(
         &self,
         record: &mut ProducerRecord,

@@ -296,7 +296,6 @@ impl Transaction<'_> {
     }
 
     /// As [`Transaction::send_offsets`], for a group without members.
-    #[doc(hidden)]
     pub async fn send_group_offsets(
         &self,
         group: &str,

@@ -3,7 +3,11 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// Shared by all connections of a client, and by the clones of its configuration.
-#[doc(hidden)]
+///
+/// ```
+/// let config = synod_client::ClientConfig::new(["127.0.0.1:9092"]);
+/// assert_eq!(config.last_denial.explain("no leader"), "no leader");
+/// ```
 #[derive(Clone, Debug, Default)]
 pub struct LastDenial(Arc<Mutex<Option<String>>>);
 

@@ -18,13 +18,10 @@ mod proof;
 mod random;
 mod sasl;
 mod tls;
-#[doc(hidden)]
 pub mod tls_errors;
 
-#[doc(hidden)]
 pub use denial::LastDenial;
 pub(crate) use proof::Proof;
-#[doc(hidden)]
 pub use random::random;
 pub(crate) use sasl::Method;
 pub use sasl::Sasl;

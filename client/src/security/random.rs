@@ -5,7 +5,6 @@ use ring::rand::{SecureRandom, SystemRandom};
 use crate::Error;
 
 /// A new salt or nonce.
-#[doc(hidden)]
 pub fn random() -> Result<[u8; 24], Error> {
     let mut bytes = [0; 24];
     let filled = SystemRandom::new().fill(&mut bytes);

@@ -104,7 +104,6 @@ impl Sasl {
     }
 
     /// The user name and the password, unless the mechanism uses a token.
-    #[doc(hidden)]
     pub fn user_and_password(&self) -> Option<(&str, &str)> {
         self.account().map(|it| (&*it.user, &*it.password))
     }

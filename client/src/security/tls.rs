@@ -68,7 +68,6 @@ impl Tls {
     }
 
     /// As [`Tls::identity`], with all keys of a key store.
-    #[doc(hidden)]
     pub fn identities(mut self, keys: impl Iterator<Item = CertifiedKey>) -> Self {
         let keys = ClientKeys(keys.map(Arc::new).collect());
         self.change().client_auth_cert_resolver = Arc::new(keys);
@@ -87,13 +86,12 @@ impl Tls {
         self.config.client_auth_cert_resolver.has_certs()
     }
 
-    #[doc(hidden)]
+    /// The same settings for other protocols, such as HTTPS.
     pub fn rustls_config(&self) -> Arc<rustls::ClientConfig> {
         self.config.clone()
     }
 
     /// Performs the TLS handshake on a stream that is connected to `address`.
-    #[doc(hidden)]
     pub async fn connect(
         &self,
         address: &str,

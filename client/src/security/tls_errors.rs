@@ -15,7 +15,6 @@ pub(crate) fn is_alert(answer: &[u8]) -> bool {
 }
 
 /// Builds the error for a failed handshake.
-#[doc(hidden)]
 pub fn handshake(address: &str, tls: &Tls, error: &io::Error) -> Error {
     refusal(address, tls, error).unwrap_or_else(|| {
         // This is retriable: a broker also closes connections when it stops or has too many.

@@ -179,7 +179,6 @@ static OPERATIONS: &[Operation] = operations! {
 };
 
 /// The name of each operation, and whether a user with only Describe on the cluster may use it.
-#[doc(hidden)]
 pub fn operation_names() -> impl Iterator<Item = (&'static str, bool)> {
     OPERATIONS.iter().map(|operation| (operation.name, operation.needs == Needs::DescribeCluster))
 }

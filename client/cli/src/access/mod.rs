@@ -124,7 +124,6 @@ impl Access {
 ///
 /// # Errors
 /// The file is unusable, or names other brokers: its password must not be sent to these.
-#[doc(hidden)]
 pub fn config_from_file(path: &Path, brokers: &[String]) -> Result<ClientConfig, String> {
     let settings = files(Some(path), None)?.unwrap_or_default();
     let settings = settings.within(path.parent().unwrap_or(Path::new("")));

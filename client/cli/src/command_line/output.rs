@@ -24,7 +24,6 @@ impl CommandOutput {
     }
 
     /// The value that the command printed, if it reports a `T`.
-    #[doc(hidden)]
     pub fn report<T: Send + Sync + 'static>(&self) -> Option<Arc<T>> {
         self.report.clone()?.downcast().ok()
     }

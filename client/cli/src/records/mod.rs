@@ -46,7 +46,6 @@ pub fn write_receipt(out: &mut Vec<u8>, receipt: &Receipt) {
 }
 
 /// As [`write_receipt`], with whether the record's schedule id was pending.
-#[doc(hidden)]
 pub fn write_matched_receipt(out: &mut Vec<u8>, receipt: &Receipt, matched: Option<bool>) {
     // Writing to memory cannot fail.
     let _: io::Result<()> = json::write_receipt(out, receipt, matched);

@@ -4,7 +4,6 @@ pub mod amounts;
 pub(crate) mod each;
 pub(crate) mod embedded;
 pub(crate) mod output;
-#[doc(hidden)]
 pub mod progress;
 pub(crate) mod prompt;
 pub(crate) mod stop;

@@ -6,7 +6,6 @@ mod ecdsa;
 pub mod encoding;
 #[cfg(feature = "keystores")]
 mod jks_certificates;
-#[doc(hidden)]
 pub mod key_choice;
 #[cfg(feature = "keystores")]
 pub mod keystore;

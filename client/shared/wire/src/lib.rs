@@ -59,23 +59,20 @@
 //!   nothing else, so the caller must know which version it fills a message for.
 
 pub mod assignor;
-#[doc(hidden)]
+#[allow(missing_docs, reason = "what names and types say is not repeated")]
 pub mod backup;
 pub mod batch;
 pub mod consumer_protocol;
 pub mod deleted_topics;
-#[doc(hidden)]
 pub mod denial;
 pub mod duration;
 pub mod field;
 pub mod health;
-#[doc(hidden)]
 pub mod jobs;
 pub mod messages;
 pub mod mirror;
 pub mod modern_groups;
 pub mod offsets_topic;
-#[doc(hidden)]
 pub mod queues;
 pub mod re2;
 pub mod schedule;
@@ -90,7 +87,6 @@ mod error_code;
 mod frame;
 mod message;
 mod partitioner;
-#[doc(hidden)]
 pub mod protection;
 mod reader;
 mod records;

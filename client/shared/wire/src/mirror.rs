@@ -20,9 +20,9 @@ pub enum MirrorCommand {
 }
 
 /// What a mirror reads from a Synod source besides Kafka's API. It is not a stable interface.
-#[doc(hidden)]
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[allow(missing_docs, reason = "what names and types say is not repeated")]
 pub enum SourceQuery {
     /// A share group's state of each partition.
     QueueStates { group: String, topic: String },

@@ -15,12 +15,10 @@ pub const MATCH: i8 = 2;
 pub const CLUSTER_NAME: &str = "kafka-cluster";
 
 /// The header in which the console names its caller to the KV port, as it does in ApiVersions.
-#[doc(hidden)]
 pub const CALLER_HEADER: &str = "synod-caller";
 
 /// The principal that replaces the groups of a token which does not list them. Every ACL that
 /// denies a group applies to it. It has no type, so no ACL can allow it anything.
-#[doc(hidden)]
 pub const UNKNOWN_GROUPS: &str = "UnknownGroups";
 
 /// Declares an enum whose variants have a number on the wire and a name. Brokers store variants by
@@ -289,9 +287,9 @@ pub struct ScramCredential {
 }
 
 /// An operation of OperateCluster, with which `apply` finds out whether a password has changed.
-#[doc(hidden)]
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[allow(missing_docs, reason = "what names and types say is not repeated")]
 pub enum PasswordCommand {
     /// The response lists the mechanism, the salt and the iterations of each credential.
     DescribeSalts { user: String },

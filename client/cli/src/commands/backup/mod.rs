@@ -32,7 +32,6 @@ impl BackupCommand {
     }
 
     /// As [`BackupCommand::run`], in a program that can read an object store without a cluster.
-    #[doc(hidden)]
     pub fn run_with_stores(self, read: ReadStore) -> LocalBoxFuture<'static, ExitCode> {
         Box::pin(async move { conclude(dispatch(self, Some(read)).await) })
     }

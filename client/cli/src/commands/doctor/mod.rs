@@ -3,7 +3,7 @@
 pub(crate) mod args;
 mod clients;
 mod finding;
-#[doc(hidden)]
+#[allow(missing_docs, reason = "what names and types say is not repeated")]
 pub mod findings;
 mod metrics;
 mod object_store;
