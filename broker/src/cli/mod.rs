@@ -12,6 +12,7 @@ mod config;
 mod debug;
 mod demo;
 mod dev;
+mod help;
 mod hints;
 mod import;
 mod log;
@@ -208,7 +209,8 @@ fn run_client(command: impl Future<Output = ExitCode>) -> ExitCode {
 fn refuse(error: &clap::Error, args: &[OsString]) -> ExitCode {
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
-            let styled = error.render();
+            let condensed = help::condensed(Cli::command()).try_get_matches_from(args).err();
+            let styled = condensed.as_ref().unwrap_or(error).render();
             if output::has_colours() {
                 output::print(styled.ansi().to_string().as_bytes())
             } else {
