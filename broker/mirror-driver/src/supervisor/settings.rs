@@ -58,9 +58,10 @@ const COPIED: [&str; 20] = [
 /// Most topics in one request.
 const TOPIC_COUNT: usize = 200;
 
-/// In DescribeConfigs: the type of a topic, and the source of a value that is set on it.
+/// In DescribeConfigs: the type of a topic, and two of the sources of a value.
 const TOPIC: i8 = 2;
 const SET_ON_TOPIC: i8 = 1;
+const BUILT_IN: i8 = 5;
 
 /// What becomes of a source topic's settings.
 #[derive(Debug, Default, PartialEq)]
@@ -98,7 +99,8 @@ fn translate(
         let key = topic_key(&setting.name).filter(|key| copied.contains(&key.name));
         match key.map(|key| (key, key.canonical(value))) {
             Some((key, Ok(value))) => {
-                if is_set || local.topic_default(key).value.as_ref() != Some(&value) {
+                let local_default = local.topic_default(key).value.unwrap_or_default();
+                if overrides(key.name, setting.config_source, &value, &local_default) {
                     described.overrides.insert(key.name, value);
                 }
             }
@@ -107,6 +109,16 @@ fn translate(
         }
     }
     described
+}
+
+/// Whether the source's value is set on the local topic. There it would count as chosen, and delete
+/// unfinished jobs, so a built-in retention never shortens the local one.
+fn overrides(name: &str, source: i8, value: &str, local_default: &str) -> bool {
+    match source {
+        SET_ON_TOPIC => true,
+        BUILT_IN if name == "retention.ms" && can_lose_records(name, local_default, value) => false,
+        _ => value != local_default,
+    }
 }
 
 /// Leaves out the topics that the source does not describe.
@@ -289,4 +301,26 @@ fn replace_configs(scan: &Scan<'_>, group: &str, wanted: BTreeMap<String, String
         changes: wanted.into_iter().map(set).collect(),
     }];
     Some(Ask::AlterConfigs(AlterConfigs { resources, validate_only: false }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn built_in_retention_of_the_source_only_lengthens_the_local_one() {
+        const SET_ON_BROKER: i8 = 4;
+        for (source, local_default, expected) in [
+            (BUILT_IN, "-1", false),
+            (BUILT_IN, "30", false),
+            (BUILT_IN, "7", false),
+            (BUILT_IN, "1", true),
+            (SET_ON_BROKER, "-1", true),
+            (SET_ON_BROKER, "7", false),
+            (SET_ON_TOPIC, "7", true),
+        ] {
+            let found = overrides("retention.ms", source, "7", local_default);
+            assert_eq!(found, expected, "{source} {local_default}");
+        }
+    }
 }
