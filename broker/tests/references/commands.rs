@@ -1,16 +1,26 @@
 //! The commands and flags of `synod`, from the definitions that its help is made of.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use clap::{Arg, Command};
 
-use crate::markdown::{codes, paragraph, prose, table};
+use crate::markdown::{code, codes, definitions, paragraph, prose, table};
 
 /// An argument's names and its description.
 type Row = [String; 2];
 
 /// Flags that several commands share, by their heading in the help.
 type CommonFlags = BTreeMap<String, Vec<Row>>;
+
+/// The common flags that every command with a connection to a cluster takes.
+const IMPLIED: [&str; 2] = ["Connection", "Security"];
+
+/// Flags that are the same in so many commands are described only once.
+const REPEATS: usize = 4;
+
+/// The heading of those flags.
+const OTHER: &str = "Other";
 
 pub(crate) fn without_json() -> String {
     let program = program();
@@ -21,13 +31,18 @@ pub(crate) fn without_json() -> String {
 
 pub(crate) fn all() -> String {
     let program = program();
-    let common = common_flags(&leaves(&program));
+    let mut common = common_flags(&leaves(&program));
+    common.insert(OTHER.into(), repeated_flags(&leaves(&program), &common));
     let overview =
         subcommands(&program).map(|it| [format!("[`{0}`](#synod-{0})", it.get_name()), about(it)]);
     let mut text = table(["command", "description"], overview);
     text += "## Common flags\n\n";
+    text += &paragraph(
+        "Every command that connects to a cluster takes the connection and security flags. Below, \
+         each command names the others that it takes, except `--json`.",
+    );
     for (heading, rows) in &common {
-        text += &format!("### {heading} flags\n\n{}", table(["flag", "description"], rows.clone()));
+        text += &format!("### {heading} flags\n\n{}", definitions(rows.clone()));
     }
     text.extend(subcommands(&program).map(|command| section(command, "##", &common)));
     text
@@ -125,6 +140,25 @@ fn common_flags(commands: &[&Command]) -> CommonFlags {
     common
 }
 
+/// The other flags that many commands have. A name stands for one flag only, the most frequent one.
+fn repeated_flags(commands: &[&Command], common: &CommonFlags) -> Vec<Row> {
+    let mut counts: BTreeMap<Row, usize> = BTreeMap::new();
+    for (_, row) in commands.iter().flat_map(|command| rows(command)) {
+        if row[0].starts_with("`-") && !common.values().any(|group| group.contains(&row)) {
+            *counts.entry(row).or_default() += 1;
+        }
+    }
+    let mut repeated = Vec::from_iter(counts.into_iter().filter(|(_, count)| *count >= REPEATS));
+    repeated.sort_by_key(|(row, count)| (long_name(row).to_owned(), Reverse(*count)));
+    repeated.dedup_by_key(|(row, _)| long_name(row).to_owned());
+    repeated.into_iter().map(|(row, _)| row).collect()
+}
+
+/// Such as `--wait`.
+fn long_name([names, _]: &Row) -> &str {
+    names.split(['`', ' ', '[']).find(|word| word.starts_with("--")).unwrap_or(names)
+}
+
 /// The section of a command, with those of its subcommands.
 fn section(command: &Command, level: &str, common: &CommonFlags) -> String {
     let mut text = format!("{level} synod {}\n\n", short_name(command));
@@ -139,25 +173,37 @@ fn section(command: &Command, level: &str, common: &CommonFlags) -> String {
     text
 }
 
-/// The usage line, the command's own arguments, and links to the common ones.
+/// The command's own arguments, and the names of the common ones.
 fn arguments(command: &Command, common: &CommonFlags) -> String {
-    let usage = command.clone().render_usage().to_string();
-    let usage: Vec<_> = usage.trim_start_matches("Usage:").lines().map(str::trim).collect();
     let mut own: Vec<Row> = rows(command).map(|(_, row)| row).collect();
-    let mut links = Vec::new();
+    let mut also = Vec::new();
     for (heading, group) in common {
-        if group.iter().all(|row| own.contains(row)) {
+        if heading == OTHER {
+            let shared = own.extract_if(.., |row| group.contains(row));
+            let names = shared.map(|row| code(long_name(&row)));
+            also.extend(names.filter(|name| name != "`--json`"));
+        } else if group.iter().all(|row| own.contains(row)) {
             own.retain(|row| !group.contains(row));
-            let title = format!("{heading} flags");
-            links.push(format!("[{title}](#{})", title.to_lowercase().replace(' ', "-")));
+            if !IMPLIED.contains(&heading.as_str()) {
+                also.push(format!("[{heading} flags](#{}-flags)", heading.to_lowercase()));
+            }
         }
     }
-    let mut text = format!("```text\n{}\n```\n\n", usage.join("\n"));
-    text += &table(["argument", "description"], own);
-    if !links.is_empty() {
-        text += &paragraph(&format!("Also: {}.", links.join(", ")));
+    let mut text = usage(command) + &definitions(own);
+    if !also.is_empty() {
+        text += &paragraph(&format!("Also: {}.", also.join(", ")));
     }
     text
+}
+
+/// The usage line, if it says more than the list of arguments: that some flag is required.
+fn usage(command: &Command) -> String {
+    let usage = command.clone().render_usage().to_string();
+    let lines: Vec<_> = usage.trim_start_matches("Usage:").lines().map(str::trim).collect();
+    if !usage.contains("--") {
+        return String::new();
+    }
+    format!("```text\n{}\n```\n\n", lines.join("\n"))
 }
 
 /// The rest of the long help. Examples are left out, because no test runs them.

@@ -23,16 +23,29 @@ pub(crate) fn table<const N: usize>(
 
 /// A wrapped paragraph and the empty line after it.
 pub(crate) fn paragraph(text: &str) -> String {
+    wrap(text, WIDTH).join("\n") + "\n\n"
+}
+
+/// A list of terms with their descriptions, and the empty line after it.
+pub(crate) fn definitions(rows: impl IntoIterator<Item = [String; 2]>) -> String {
+    let item = |[term, description]: [String; 2]| {
+        format!("* {}\n", wrap(&format!("{term}: {description}"), WIDTH - 2).join("\n  "))
+    };
+    let items: String = rows.into_iter().map(item).collect();
+    if items.is_empty() { items } else { items + "\n" }
+}
+
+fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
         match lines.last_mut() {
-            Some(line) if line.chars().count() + word.chars().count() < WIDTH => {
+            Some(line) if line.chars().count() + word.chars().count() < width => {
                 *line += &format!(" {word}");
             }
             _ => lines.push(word.to_owned()),
         }
     }
-    lines.join("\n") + "\n\n"
+    lines
 }
 
 /// Plain text as one line that Markdown shows literally. Words with markup characters become code.

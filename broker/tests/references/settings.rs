@@ -19,13 +19,14 @@ pub(crate) fn broker() -> String {
             Some(section) => format!("### `[{section}]`\n\n"),
             None => "### Top-level settings\n\n".into(),
         };
-        let titles = ["key and variable", "default", "description", "Kafka's name", "aliases"];
+        let titles =
+            ["key and variable", "type", "default", "description", "Kafka's name", "aliases"];
         text += &table(titles, settings.iter().map(broker_row));
     }
     text
 }
 
-fn broker_row(setting: &Description) -> [String; 5] {
+fn broker_row(setting: &Description) -> [String; 6] {
     let Description { key, variable, doc, expected, .. } = setting;
     let default = match &setting.default {
         // The page must be the same on every machine.
@@ -36,11 +37,28 @@ fn broker_row(setting: &Description) -> [String; 5] {
     };
     [
         format!("`{key}`<br>`{variable}`"),
+        prose(&type_of(expected)),
         default + if setting.is_default_derived { " †" } else { "" },
-        prose(&format!("{doc} Expects {expected}.")),
+        prose(doc),
         codes(kafka_names(setting)),
         codes(&setting.kafka_aliases),
     ]
+}
+
+/// What a setting expects, without the examples of the types that the page explains once.
+fn type_of(expected: &str) -> String {
+    let range = expected.split_once(" from ").map(|(_, range)| format!(", {range}"));
+    let explained = [
+        ("a size ", "size"),
+        ("a duration ", "duration"),
+        ("a whole number ", "integer"),
+        ("HOST:PORT ", "address"),
+        ("true or false", "boolean"),
+    ];
+    match explained.iter().find(|(start, _)| expected.starts_with(start)) {
+        Some((_, name)) => format!("{name}{}", range.unwrap_or_default()),
+        None => expected.trim_start_matches("a ").into(),
+    }
 }
 
 /// The keys of Kafka's that become this setting, and those under which DescribeConfigs shows it.
