@@ -169,10 +169,6 @@ fn jobs_in_every_state_survive_a_rolling_upgrade() {
         assert_eq!(site.drain(dead), ["dead"]);
         site.sqs("DeleteQueue", queue, json!({}));
     }
-    let left = "dead dead.fifo dlq.jobs jobs jobs.delayed load";
-    assert_eq!(
-        site.listed("topic list", "name"),
-        left,
-        "only CreateQueue's topics are known to be owned"
-    );
+    let left = site.listed("topic list", "name");
+    assert_eq!(left, "dead dead.fifo dlq.jobs load", "the queues still own their jobs' topics");
 }
