@@ -137,7 +137,7 @@ class Pod:
                 r"\$(\$|\((\w+)\))", lambda it: env.get(it[2], it[0]) if it[2] else "$", text
             )
 
-        for variable in container["env"]:
+        for variable in container.get("env", []):
             path = variable.get("valueFrom", {}).get("fieldRef", {}).get("fieldPath")
             env[variable["name"]] = self.field(path) if path else expand(variable["value"])
         shared = ["/usr", "/bin", "/lib", "/lib64", "/dev", "/sys", "/etc/nsswitch.conf"]
