@@ -221,6 +221,14 @@ impl ProducerStates {
         ids.into_iter().filter_map(|id| self.states.get(&id).map(|s| (id, s)))
     }
 
+    /// Whether a batch is the next one of a known producer, the first of a new one, or has none.
+    pub(crate) fn expects(&self, batch: &ProducerBatch) -> bool {
+        match self.state(batch.producer_id) {
+            Some(_) => self.check(batch) == ProducerCheck::Append,
+            None => batch.producer_id < 0 || batch.base_sequence == 0,
+        }
+    }
+
     /// Checks the epoch and sequence of a batch before it is appended. Ignores `base_offset`.
     pub fn check(&self, batch: &ProducerBatch) -> ProducerCheck {
         if batch.producer_id < 0 {

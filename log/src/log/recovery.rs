@@ -309,7 +309,11 @@ impl Log {
             while walker.position() < segment.size() {
                 let reason = match walker.peek().map_err(LogError::io(segment.path()))? {
                     Frame::Batch(header) => {
-                        if header.base_offset() >= from {
+                        // Nothing repairs a deleted batch, so a corrupt producer id would stay.
+                        let is_intact = header.end_offset() > self.start_file.get()
+                            || self.producers.expects(&(&header).into())
+                            || walker.check(&header).is_ok();
+                        if header.base_offset() >= from && is_intact {
                             self.producers.note(&(&header).into());
                             if header.is_transactional() {
                                 transactions.note(&header, walker.marker(&header));

@@ -11,7 +11,7 @@ use synod_log::random::Random;
 use synod_log::storage::Storage;
 use synod_log::{Log, LogConfig, LogError, RecoveryReport};
 
-use crate::support::{BatchSpec, read_all, run_background, split, sync};
+use crate::support::{BatchSpec, open, read_all, run_background, small_config, split, sync};
 
 const DIR: &str = "/p";
 const CHECKED_SIZE: usize = 64 << 10;
@@ -185,4 +185,29 @@ fn corrupt_records_before_the_log_start_are_not_reported() {
     victim.memory.flip_bit(&victim.path, last_byte, 0).expect("flipped");
     let offsets = first.base_offset()..first.end_offset();
     assert_eq!(victim.open(victim.end).1.faulty, [offsets]);
+}
+
+#[test]
+fn deleted_batch_counts_for_its_producer_unless_its_header_is_corrupt() {
+    const PRODUCER_ID_END: u64 = 51;
+    let batches = [0, 1, 2].map(|n| BatchSpec::new(n, 1).producer(7, 0, n as i32).batch());
+    let size = batches[0].size() as u64;
+    for (position, remembered) in
+        [(2 * size - 1, &[0, 1, 2][..]), (size + PRODUCER_ID_END - 1, &[0, 2])]
+    {
+        let memory = MemoryStorage::new(0);
+        let storage: Arc<dyn Storage> = Arc::new(memory.clone());
+        memory.create_dir(DIR.as_ref()).expect("created");
+        let mut log = Log::create(storage.clone(), DIR.as_ref(), small_config()).expect("created");
+        log.append(&batches).expect("space");
+        sync(&mut log);
+        log.trim(2).expect("trimmed");
+        drop(log);
+        memory.flip_bit("/p/00000000000000000000.log".as_ref(), position, 3).expect("flipped");
+
+        let (log, _) = open(&storage, DIR.as_ref(), &small_config(), 3);
+        assert_eq!(log.producers().len(), 1, "byte {position}");
+        let state = log.producers().state(7).expect("known");
+        assert_eq!(Vec::from_iter(state.batches().map(|batch| batch.base_offset)), remembered);
+    }
 }
