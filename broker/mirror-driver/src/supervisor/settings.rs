@@ -63,6 +63,9 @@ const TOPIC: i8 = 2;
 const SET_ON_TOPIC: i8 = 1;
 const BUILT_IN: i8 = 5;
 
+/// Seven days. Kafka also reports a `log.retention.hours` that someone has set as built in.
+const BUILT_IN_RETENTION: (&str, &str) = ("retention.ms", "604800000");
+
 /// What becomes of a source topic's settings.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Described {
@@ -116,7 +119,9 @@ fn translate(
 fn overrides(name: &str, source: i8, value: &str, local_default: &str) -> bool {
     match source {
         SET_ON_TOPIC => true,
-        BUILT_IN if name == "retention.ms" && can_lose_records(name, local_default, value) => false,
+        BUILT_IN if (name, value) == BUILT_IN_RETENTION => {
+            value != local_default && !can_lose_records(name, local_default, value)
+        }
         _ => value != local_default,
     }
 }
@@ -310,17 +315,19 @@ mod tests {
     #[test]
     fn built_in_retention_of_the_source_only_lengthens_the_local_one() {
         const SET_ON_BROKER: i8 = 4;
-        for (source, local_default, expected) in [
-            (BUILT_IN, "-1", false),
-            (BUILT_IN, "30", false),
-            (BUILT_IN, "7", false),
-            (BUILT_IN, "1", true),
-            (SET_ON_BROKER, "-1", true),
-            (SET_ON_BROKER, "7", false),
-            (SET_ON_TOPIC, "7", true),
+        let week = BUILT_IN_RETENTION.1;
+        for (source, value, local_default, expected) in [
+            (BUILT_IN, week, "-1", false),
+            (BUILT_IN, week, "999999999", false),
+            (BUILT_IN, week, week, false),
+            (BUILT_IN, week, "1", true),
+            (BUILT_IN, "1", week, true),
+            (SET_ON_BROKER, week, "-1", true),
+            (SET_ON_BROKER, week, week, false),
+            (SET_ON_TOPIC, week, week, true),
         ] {
-            let found = overrides("retention.ms", source, "7", local_default);
-            assert_eq!(found, expected, "{source} {local_default}");
+            let found = overrides("retention.ms", source, value, local_default);
+            assert_eq!(found, expected, "{source} {value} {local_default}");
         }
     }
 }
