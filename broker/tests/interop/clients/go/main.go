@@ -188,6 +188,11 @@ func consume(ctx context.Context, bootstrap string, job job) any {
 	client := connect(bootstrap, kgo.ConsumePartitions(assigned), kgo.FetchIsolationLevel(level))
 	defer client.Close()
 	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, job.Topics...)
+	// Unlike a consumer, kadm gives up on a leader that was just killed.
+	for err != nil && strings.Contains(err.Error(), "unable to dial") && ctx.Err() == nil {
+		time.Sleep(100 * time.Millisecond)
+		ends, err = kadm.NewClient(client).ListEndOffsets(ctx, job.Topics...)
+	}
 	check(err)
 	// The last record of a partition is there, whatever was compacted before it.
 	last := map[string]map[int32]int64{}
