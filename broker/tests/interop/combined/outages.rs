@@ -83,11 +83,13 @@ async fn positions(
 ) -> Vec<((&'static str, i32), Option<i64>)> {
     let admin = &Admin::new(connect(brokers, "progress").await.expect("a healthy broker"));
     let mut positions = vec![(("register", 0), Some(register.version()))];
+    let groups = CLIENTS.map(|it| it.name()).into_iter().chain([schedule::GROUP]);
+    let read = async |group| (group, admin.group_offsets_now(group).await.unwrap_or_default());
+    let all_offsets = futures_util::future::join_all(groups.map(read)).await;
     for index in 0..PARTITIONS {
-        for group in CLIENTS.map(|it| it.name()).into_iter().chain([schedule::GROUP]) {
-            let offsets = admin.group_offsets_now(group).await.unwrap_or_default();
+        for (group, offsets) in &all_offsets {
             let committed = offsets.iter().find(|(at, _)| at.partition == index);
-            positions.push(((group, index), committed.map(|(_, it)| it.offset)));
+            positions.push(((*group, index), committed.map(|(_, it)| it.offset)));
         }
         let start = start_offset(admin, queue::GROUP, &TopicPartition::new(INPUT, index)).await;
         positions.push(((queue::GROUP, index), start));
