@@ -42,7 +42,7 @@ pub struct TopicMetrics {
     pub fetch_requests: Counter,
     /// Records that failed schema validation, whether they were rejected or not.
     pub schema_violations: Counter,
-    /// Offsets that a chosen retention has deleted while this broker led.
+    /// Offsets that the topic's own retention has deleted while this broker led.
     pub expired_records: Counter,
 }
 

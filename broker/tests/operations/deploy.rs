@@ -84,7 +84,7 @@ fn the_sample_configuration_loads() {
     let layers = Layers { file: Some((path.into(), read(path))), ..Layers::default() };
     let loaded = layers.load().unwrap_or_else(|error| panic!("{error}"));
     assert!(!loaded.config.auto_create_topics);
-    assert!(loaded.config.topic_defaults.is_empty(), "a chosen retention deletes unfinished jobs");
+    assert!(loaded.config.topic_defaults.is_empty(), "a chosen retention deletes imported records");
 }
 
 #[test]

@@ -108,7 +108,25 @@ fn default_retention_deletes_only_the_jobs_that_no_queue_and_no_dead_letter_need
 }
 
 #[test]
-fn chosen_retention_deletes_jobs_and_dead_letters_and_counts_them() {
+fn retention_of_the_cluster_keeps_unfinished_jobs_and_dead_letters() {
+    let (_broker, site) = start();
+    site.cli.run("queue create jobs");
+    site.cli.feed("produce jobs", "dead\n");
+    site.cli.run("queue work jobs --count 1 -- sh -c exit${IFS}65");
+    until(|| site.cli.records("dlq.jobs").len() == 1);
+    site.cli.feed("produce jobs", "waiting\n");
+    site.cli.feed("produce plain", "a\n");
+    site.cli.run("cluster config set log.retention.ms=1 --yes");
+    until(|| ["plain", "jobs"].map(|topic| start_offset(&site, topic)) == [1, 1]);
+    // A later retention check has seen the other topics again.
+    site.cli.feed("produce plain", "b\n");
+    until(|| start_offset(&site, "plain") == 2);
+    assert_eq!(site.cli.records("dlq.jobs").len(), 1);
+    assert_eq!(site.drain("jobs"), ["waiting"]);
+}
+
+#[test]
+fn retention_of_the_topic_deletes_jobs_and_dead_letters_and_counts_them() {
     let (broker, site) = start();
     site.cli.run("queue create jobs");
     site.cli.feed("produce jobs", "a\nb\n");

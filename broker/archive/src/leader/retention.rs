@@ -14,9 +14,10 @@ pub(super) struct Retention {
     /// The records from this offset on are kept, whatever their age and size.
     floor: u64,
     oldest_ms: i64,
-    /// The default retention counts from the upload, which follows the append. It only reports old
-    /// objects, because a queue may need them.
+    /// The default retention only reports old objects, because a queue may need them.
     is_default: bool,
+    /// The built-in retention counts from the upload, which follows the append.
+    counts_from_upload: bool,
     /// Of the objects, without the records that are only local.
     max_size: u64,
 }
@@ -36,7 +37,7 @@ impl Retention {
 
     fn is_old(&self, extent: &Extent) -> bool {
         extent.max_timestamp < self.oldest_ms
-            && (!self.is_default || extent.uploaded_ms < self.oldest_ms)
+            && (!self.counts_from_upload || extent.uploaded_ms < self.oldest_ms)
     }
 }
 
@@ -70,6 +71,7 @@ impl Leader {
                 .retention
                 .map_or(i64::MIN, |retention| now_ms.saturating_sub_unsigned(millis(retention))),
             is_default: config.has_default_retention,
+            counts_from_upload: config.retains_from_append,
             max_size: config.retention_size.unwrap_or(u64::MAX).saturating_sub(local_size),
         }
     }
@@ -80,14 +82,15 @@ mod tests {
     use super::*;
 
     const KEEPING: Retention =
-        Retention { start: 19, floor: 20, oldest_ms: 1000, is_default: false, max_size: 501 };
+        Retention { start: 19, floor: 20, oldest_ms: 1000, is_default: false, counts_from_upload: false, max_size: 501 };
 
     #[test]
     fn default_retention_only_reports_objects_with_an_old_upload() {
         let extent = Extent { uploaded_ms: 500, ..crate::testing::leaf(10..20) };
-        let default = Retention { is_default: true, ..KEEPING };
+        let default = Retention { is_default: true, counts_from_upload: true, ..KEEPING };
         for (case, retention, has_expired, is_reported) in [
             ("chosen", Retention { oldest_ms: 100, ..KEEPING }, true, false),
+            ("of the cluster", Retention { oldest_ms: 100, is_default: true, ..KEEPING }, false, true),
             ("old", default, false, true),
             ("only old timestamps", Retention { oldest_ms: 100, ..default }, false, false),
             ("held back", Retention { floor: 19, ..default }, false, false),

@@ -20,10 +20,12 @@ pub(super) fn enforce_protection(
         check_keeps_records(view, protected, configs)?;
     }
     if configs.get(RECORD_PROTECTION).is_some_and(|it| it == "true") {
-        let has_default_retention = view.has_default_retention(configs);
+        // As the topic's own value, a default would delete unfinished jobs, and the built-in one
+        // also imported records.
+        let is_unsafe_to_pin = !configs.contains_key("retention.ms")
+            && (view.has_built_in_retention() || view.image.holds_jobs(topic));
         pin_defaults(view, &RETENTION_SETTINGS, configs)?;
-        if has_default_retention {
-            // As the topic's own value, the seven days would delete unfinished jobs and imports.
+        if is_unsafe_to_pin {
             configs.insert("retention.ms".into(), "-1".into());
         }
         if is_compacted(view, configs) {

@@ -132,13 +132,11 @@ impl ConfigView<'_> {
         Effective::of(key, self.followed(key, key.follows))
     }
 
-    /// Whether only the built-in `retention.ms` applies to a topic with these settings.
+    /// Whether no setting of the cluster or of this broker replaces the built-in `retention.ms`.
     #[must_use]
-    pub fn has_default_retention(&self, configs: &ConfigMap) -> bool {
-        topic_key("retention.ms").is_some_and(|key| {
-            !configs.contains_key(key.name)
-                && self.topic_default(key).source == ConfigSource::Default
-        })
+    pub fn has_built_in_retention(&self) -> bool {
+        topic_key("retention.ms")
+            .is_some_and(|key| self.topic_default(key).source == ConfigSource::Default)
     }
 
     /// The values of all settings on a topic that sets none.
@@ -384,18 +382,22 @@ mod tests {
     }
 
     #[test]
-    fn retention_is_the_default_only_if_no_setting_gives_it_a_value() {
-        let is_default = |dynamic: &[_], fixed: &[_]| {
+    fn only_a_retention_of_the_topic_deletes_jobs_and_only_the_built_in_one_ignores_timestamps() {
+        let week = "604800000";
+        let own = (ConfigScope::Topic(id()), "retention.ms", week);
+        for (dynamic, fixed, is_default, retains_from_append) in [
+            (&[][..], &[("retention.bytes", "9")][..], true, true),
+            (&[own], &[], false, false),
+            (&[(ALL, "log.retention.ms", week)], &[], true, false),
+            (&[], &[("retention.ms", week)], true, false),
+        ] {
             let image = image(dynamic);
             let statics = statics(fixed).unwrap();
             let view = ConfigView { image: &image, statics: &statics, broker: BrokerId(1) };
-            TopicConfig::new(image.topic("t").unwrap(), &view).has_default_retention
-        };
-        assert!(is_default(&[], &[("retention.bytes", "9")]));
-        let week = "604800000";
-        assert!(!is_default(&[(ConfigScope::Topic(id()), "retention.ms", week)], &[]));
-        assert!(!is_default(&[(ALL, "log.retention.ms", week)], &[]));
-        assert!(!is_default(&[], &[("retention.ms", week)]));
+            let config = TopicConfig::new(image.topic("t").unwrap(), &view);
+            assert_eq!(config.has_default_retention, is_default, "{dynamic:?} {fixed:?}");
+            assert_eq!(config.retains_from_append, retains_from_append, "{dynamic:?} {fixed:?}");
+        }
     }
 
     #[test]
@@ -439,6 +441,7 @@ mod tests {
             compression: Some(synod_wire::batch::Compression::Zstd),
             retention: None,
             has_default_retention: false,
+            retains_from_append: false,
             retention_size: Some(12),
             segment_size: 1 << 30,
             segment_age: Duration::from_secs(60),

@@ -33,9 +33,10 @@ pub struct TopicConfig {
     pub compression: Option<Compression>,
     /// Age beyond which segments are dropped; `None`: never.
     pub retention: Option<Duration>,
-    /// No setting has chosen `retention`. It then counts from the append, and spares unfinished
-    /// jobs and dead letters.
+    /// The topic has no `retention` of its own. It then spares unfinished jobs and dead letters.
     pub has_default_retention: bool,
+    /// No setting has chosen `retention`, so it does not trust the records' timestamps.
+    pub retains_from_append: bool,
     /// Size in bytes beyond which segments are dropped; `None`: never.
     pub retention_size: Option<u64>,
     /// Size in bytes at which a segment is sealed.
@@ -191,7 +192,9 @@ impl TopicConfig {
             compact: (has_policy("compact") && may_compact) || is_internal,
             compression: compression_of(&text("compression.type")),
             retention: limit("retention.ms").map(Duration::from_millis),
-            has_default_retention: view.has_default_retention(&topic.configs),
+            has_default_retention: !topic.configs.contains_key("retention.ms"),
+            retains_from_append: !topic.configs.contains_key("retention.ms")
+                && view.has_built_in_retention(),
             retention_size: limit("retention.bytes"),
             segment_size: size("segment.bytes").min(longest),
             segment_age: millis("segment.ms"),

@@ -86,6 +86,7 @@ fn translate(
     settings: &[DescribeConfigsResourceResult],
     copied: &[&str],
     local: &ConfigView<'_>,
+    holds_jobs: bool,
 ) -> Described {
     let mut described = Described::default();
     for setting in settings {
@@ -103,9 +104,8 @@ fn translate(
         match key.map(|key| (key, key.canonical(value))) {
             Some((key, Ok(value))) => {
                 let local_default = local.topic_default(key).value.unwrap_or_default();
-                if overrides(key.name, setting.config_source, &value, &local_default) {
-                    described.overrides.insert(key.name, value);
-                }
+                let own = own_value(key.name, setting.config_source, &value, &local_default, holds_jobs);
+                described.overrides.extend(own.map(|value| (key.name, value.to_owned())));
             }
             None if !is_set => {}
             _ => described.left_out.push(format!("{}={}", shown(&setting.name), shown(value))),
@@ -114,15 +114,23 @@ fn translate(
     described
 }
 
-/// Whether the source's value is set on the local topic. There it would count as chosen, and delete
-/// unfinished jobs, so a built-in retention never shortens the local one.
-fn overrides(name: &str, source: i8, value: &str, local_default: &str) -> bool {
+/// The value that the local topic gets as its own, for the source's value.
+///
+/// An own retention deletes unfinished jobs and imported records. So the source's built-in one
+/// never shortens the local default, and no default of the source is copied to a topic with jobs.
+fn own_value<'a>(
+    name: &str,
+    source: i8,
+    value: &'a str,
+    local_default: &str,
+    holds_jobs: bool,
+) -> Option<&'a str> {
+    let is_longer = || can_lose_records(name, value, local_default);
     match source {
-        SET_ON_TOPIC => true,
-        BUILT_IN if (name, value) == BUILT_IN_RETENTION => {
-            value != local_default && !can_lose_records(name, local_default, value)
-        }
-        _ => value != local_default,
+        SET_ON_TOPIC => Some(value),
+        _ if name == "retention.ms" && holds_jobs => is_longer().then_some("-1"),
+        BUILT_IN if (name, value) == BUILT_IN_RETENTION => is_longer().then_some(value),
+        _ => (value != local_default).then_some(value),
     }
 }
 
@@ -148,7 +156,8 @@ pub(super) async fn describe<'a>(
         for topic in topics {
             match results.iter().find(|result| *result.resource_name == *topic.name) {
                 Some(found) if !found.error_code.is_error() => {
-                    all.push((*topic, translate(&found.configs, &copied, &local)));
+                    let holds_jobs = scan.image.holds_jobs(&topic.name);
+ all.push((*topic, translate(&found.configs, &copied, &local, holds_jobs)));
                 }
                 found => {
                     let code = found.map_or("no response", |result| result.error_code.name());
@@ -221,7 +230,7 @@ fn keep_retention(
         let Some(own) = local.configs.get(name) else { continue };
         let default = || match name {
             // The protection has replaced the default retention, which the source has not chosen.
-            "retention.ms" if view.has_default_retention(&BTreeMap::new()) => Some(own.clone()),
+            "retention.ms" if view.has_built_in_retention() || view.image.holds_jobs(&local.name) => Some(own.clone()),
             _ => view.topic_default(topic_key(name)?).value,
         };
         let mut value = overrides.remove(name).or_else(default).unwrap_or_default();
@@ -312,9 +321,10 @@ fn replace_configs(scan: &Scan<'_>, group: &str, wanted: BTreeMap<String, String
 mod tests {
     use super::*;
 
+    const SET_ON_BROKER: i8 = 4;
+
     #[test]
     fn built_in_retention_of_the_source_only_lengthens_the_local_one() {
-        const SET_ON_BROKER: i8 = 4;
         let week = BUILT_IN_RETENTION.1;
         for (source, value, local_default, expected) in [
             (BUILT_IN, week, "-1", false),
@@ -326,8 +336,20 @@ mod tests {
             (SET_ON_BROKER, week, week, false),
             (SET_ON_TOPIC, week, week, true),
         ] {
-            let found = overrides("retention.ms", source, value, local_default);
-            assert_eq!(found, expected, "{source} {value} {local_default}");
+            let found = own_value("retention.ms", source, value, local_default, false);
+            assert_eq!(found, expected.then_some(value), "{source} {value} {local_default}");
+        }
+    }
+
+    #[test]
+    fn default_retention_of_the_source_never_deletes_jobs() {
+        for (source, value, expected) in [
+            (SET_ON_BROKER, "4", None),
+            (SET_ON_BROKER, "5", None),
+            (SET_ON_BROKER, "6", Some("-1")),
+            (SET_ON_TOPIC, "4", Some("4")),
+        ] {
+            assert_eq!(own_value("retention.ms", source, value, "5", true), expected, "{value}");
         }
     }
 }

@@ -22,8 +22,9 @@ pub(crate) fn topic_config() -> TopicConfig {
     let statics = StaticConfigs::new(&Config::default()).expect("defaults");
     let image = MetadataImage::default();
     let view = ConfigView { image: &image, statics: &statics, broker: BrokerId(1) };
-    // A partition applies only a chosen retention by itself.
-    TopicConfig { has_default_retention: false, ..TopicConfig::new(&topic, &view) }
+    // A partition applies only its topic's own retention by itself.
+    let config = TopicConfig::new(&topic, &view);
+    TopicConfig { has_default_retention: false, retains_from_append: false, ..config }
 }
 
 pub(super) fn batch(records: &[&str], stamp: ProducerStamp) -> Batch {

@@ -254,6 +254,7 @@ fn topic_config(config: &Config, options: &Options) -> TopicConfig {
     // No record gets this old, so only clients may delete.
     topic.retention = options.has_retention().then_some(Duration::from_secs(7 * 24 * 3600));
     topic.has_default_retention = false;
+    topic.retains_from_append = false;
     topic.retention_size = None;
     topic.segment_age = Duration::from_secs(1 << 40);
     topic.segment_size = options.tuning.segment_size;

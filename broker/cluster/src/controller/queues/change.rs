@@ -283,7 +283,7 @@ impl Topics<'_> {
             let new = ms.to_string();
             // The default retention keeps the jobs of all queues, which no other value does.
             let is_longer = !can_lose_records("retention.ms", &old, &new)
-                && !self.view.has_default_retention(&topic.configs);
+                && topic.configs.contains_key("retention.ms");
             if (self.queue.owns(topic) && !is_shared) || is_longer {
                 self.plan.set_topic_config(&topic.name, "retention.ms", new);
             }

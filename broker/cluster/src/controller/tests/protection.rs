@@ -5,7 +5,7 @@ use crate::controller::request::{ConfigChange, ConfigOperation, ConfigResource, 
 use crate::kafka_config::topic_config::TopicConfig;
 
 /// `NAME=VALUE` sets a setting, and `NAME` resets it.
-fn request(resource: ConfigResource, words: &str) -> ResourceChange {
+pub(super) fn request(resource: ConfigResource, words: &str) -> ResourceChange {
     let change = |word: &str| match word.split_once('=') {
         Some((name, value)) => {
             ConfigChange { name: name.into(), operation: ConfigOperation::Set(value.into()) }
@@ -23,7 +23,7 @@ fn on_topic(words: &str) -> ResourceChange {
     request(ConfigResource::Topic("t".into()), words)
 }
 
-fn send(cluster: &mut Cluster, change: ResourceChange) -> Result<(), String> {
+pub(super) fn send(cluster: &mut Cluster, change: ResourceChange) -> Result<(), String> {
     cluster.alter(vec![change]).remove(0).map_err(|error| error.message)
 }
 

@@ -269,3 +269,18 @@ impl Cluster {
         Ok(())
     }
 }
+
+#[test]
+fn record_protection_does_not_pin_the_default_retention_on_jobs_or_dead_letters() {
+    use super::protection::{request, send};
+    use crate::controller::request::ConfigResource;
+
+    let mut cluster = cluster(BASE_LEVEL);
+    cluster.create_queue("jobs");
+    send(&mut cluster, request(ConfigResource::AllBrokers, "log.retention.ms=1000")).unwrap();
+    for topic in ["jobs", "dlq.jobs"] {
+        let protect = request(ConfigResource::Topic(topic.into()), "record.protection=true");
+        send(&mut cluster, protect).unwrap();
+        assert_eq!(cluster.own(topic)["retention.ms"], "-1");
+    }
+}

@@ -63,6 +63,16 @@ impl MetadataImage {
         self.queues_using(topic).filter(move |it| it.topics.contains(topic))
     }
 
+    /// Whether the topic has jobs or dead letters, also of a deleted queue that can be restored.
+    #[must_use]
+    pub fn holds_jobs(&self, topic: &str) -> bool {
+        let uses_it = |queue: &QueueImage| {
+            queue.topics.contains(topic) || queue.dead_letter_topics().any(|name| name == topic)
+        };
+        self.queues_using(topic).next().is_some()
+            || self.deleted_queues().any(|deleted| uses_it(&deleted.queue))
+    }
+
     /// The topic that holds the delayed jobs of this one.
     #[must_use]
     pub fn delay_topic(&self, topic: &str) -> Option<&Arc<TopicImage>> {

@@ -248,7 +248,7 @@ pub fn log_config(topic: &TopicConfig, broker: &Config) -> LogConfig {
         segment_size: at_least_one(topic.segment_size),
         segment_ms: Some(ms(segment_age)),
         retention_ms: retention.filter(|_| topic.delete).map(ms),
-        retains_from_append: topic.has_default_retention && retention == topic.retention,
+        retains_from_append: topic.retains_from_append && retention == topic.retention,
         retention_size: retention_size.filter(|_| topic.delete),
         index_interval_size: at_least_one(topic.index_interval_size),
         producer_expiration_ms: ms(topic.producer_expiration),

@@ -53,7 +53,7 @@ pub(super) fn lowered(
 ) -> Option<Limits> {
     let mut values = values(topic);
     let mut before = limits(&values);
-    let had_chosen_age = has_chosen_age(&values);
+    let old_origin = age_origin(&values);
     for change in changes {
         match change {
             ConfigChange::Set(name, value) => values.insert((name, level as i8), value),
@@ -62,8 +62,8 @@ pub(super) fn lowered(
         };
     }
     let after = limits(&values);
-    if !had_chosen_age && has_chosen_age(&values) {
-        // The default retention has kept unfinished jobs and imported records of any age.
+    if age_origin(&values) > old_origin {
+        // A default has kept unfinished jobs of any age, and the built-in one also imports.
         before.age_ms = None;
     }
     let lower = |old: Option<i64>, new: Option<i64>| new.filter(|_| old.is_none() || new < old);
@@ -82,8 +82,23 @@ pub(super) fn current(topic: &[Described]) -> Option<Limits> {
     Some(limits(&values(topic))).filter(|it| it.age_ms.is_some() || it.bytes.is_some())
 }
 
-fn has_chosen_age(values: &Values<'_>) -> bool {
-    values.keys().any(|(name, _)| AGE.iter().any(|it| it.0 == *name))
+/// What gives the age limit its value. A later one deletes records that an earlier one keeps.
+#[derive(PartialEq, PartialOrd)]
+enum Origin {
+    BuiltIn,
+    Cluster,
+    Topic,
+}
+
+fn age_origin(values: &Values<'_>) -> Origin {
+    let has = |names: Names| values.keys().any(|(key, _)| names.iter().any(|name| name.0 == *key));
+    if has(&AGE[..1]) {
+        Origin::Topic
+    } else if has(AGE) {
+        Origin::Cluster
+    } else {
+        Origin::BuiltIn
+    }
 }
 
 fn values(topic: &[Described]) -> Values<'_> {

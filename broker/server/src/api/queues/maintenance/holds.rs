@@ -1,7 +1,7 @@
 //! The one list of everything that may still need a record. The default retention and the freeing
 //! of finished jobs both delete through [`trim`], which obeys it.
 //!
-//! | holder | also holds back a chosen retention |
+//! | holder | also holds back a topic's own retention |
 //! |---|---|
 //! | a queue, a deleted queue that can be restored, a dead letter | no |
 //! | a schedule, a mirror, a dead letter in flight, a backup, paused retention | yes |
