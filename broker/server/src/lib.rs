@@ -32,7 +32,6 @@ mod peers;
 mod random;
 mod recent_workers;
 mod redirects;
-mod registry;
 mod routes;
 mod run;
 mod security;

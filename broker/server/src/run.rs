@@ -68,6 +68,7 @@ use tokio::spawn;
 use tokio::sync::{mpsc, watch};
 
 use crate::api::queues::gateway::{Gateway, Service};
+use crate::api::registry;
 use crate::broker::{Broker, BrokerParts};
 use crate::clients::accept_loop;
 use crate::connection_slots::ConnectionSlots;
@@ -82,7 +83,6 @@ use crate::limits::{
 use crate::node_identity::sole_membership;
 use crate::output::Stream;
 use crate::peers::{ControlLinks, Inbound, Peers, Received};
-use crate::registry;
 
 /// The line of Kafka's log that Testcontainers waits for.
 const KAFKA_READY: &str = "Transitioning from RECOVERY to RUNNING\n";

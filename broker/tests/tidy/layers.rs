@@ -137,7 +137,7 @@ const MODULES: &[(&str, &[&str])] = &[
             "context kv_leader",
             "api",
             "clients",
-            "kv registry",
+            "kv",
             "run simulation",
         ],
     ),

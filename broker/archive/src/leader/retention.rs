@@ -81,8 +81,14 @@ impl Leader {
 mod tests {
     use super::*;
 
-    const KEEPING: Retention =
-        Retention { start: 19, floor: 20, oldest_ms: 1000, is_default: false, counts_from_upload: false, max_size: 501 };
+    const KEEPING: Retention = Retention {
+        start: 19,
+        floor: 20,
+        oldest_ms: 1000,
+        is_default: false,
+        counts_from_upload: false,
+        max_size: 501,
+    };
 
     #[test]
     fn default_retention_only_reports_objects_with_an_old_upload() {
@@ -90,7 +96,12 @@ mod tests {
         let default = Retention { is_default: true, counts_from_upload: true, ..KEEPING };
         for (case, retention, has_expired, is_reported) in [
             ("chosen", Retention { oldest_ms: 100, ..KEEPING }, true, false),
-            ("of the cluster", Retention { oldest_ms: 100, is_default: true, ..KEEPING }, false, true),
+            (
+                "of the cluster",
+                Retention { oldest_ms: 100, is_default: true, ..KEEPING },
+                false,
+                true,
+            ),
             ("old", default, false, true),
             ("only old timestamps", Retention { oldest_ms: 100, ..default }, false, false),
             ("held back", Retention { floor: 19, ..default }, false, false),

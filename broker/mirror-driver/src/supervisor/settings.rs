@@ -104,7 +104,8 @@ fn translate(
         match key.map(|key| (key, key.canonical(value))) {
             Some((key, Ok(value))) => {
                 let local_default = local.topic_default(key).value.unwrap_or_default();
-                let own = own_value(key.name, setting.config_source, &value, &local_default, holds_jobs);
+                let own =
+                    own_value(key.name, setting.config_source, &value, &local_default, holds_jobs);
                 described.overrides.extend(own.map(|value| (key.name, value.to_owned())));
             }
             None if !is_set => {}
@@ -157,7 +158,7 @@ pub(super) async fn describe<'a>(
             match results.iter().find(|result| *result.resource_name == *topic.name) {
                 Some(found) if !found.error_code.is_error() => {
                     let holds_jobs = scan.image.holds_jobs(&topic.name);
- all.push((*topic, translate(&found.configs, &copied, &local, holds_jobs)));
+                    all.push((*topic, translate(&found.configs, &copied, &local, holds_jobs)));
                 }
                 found => {
                     let code = found.map_or("no response", |result| result.error_code.name());
@@ -230,7 +231,11 @@ fn keep_retention(
         let Some(own) = local.configs.get(name) else { continue };
         let default = || match name {
             // The protection has replaced the default retention, which the source has not chosen.
-            "retention.ms" if view.has_built_in_retention() || view.image.holds_jobs(&local.name) => Some(own.clone()),
+            "retention.ms"
+                if view.has_built_in_retention() || view.image.holds_jobs(&local.name) =>
+            {
+                Some(own.clone())
+            }
             _ => view.topic_default(topic_key(name)?).value,
         };
         let mut value = overrides.remove(name).or_else(default).unwrap_or_default();

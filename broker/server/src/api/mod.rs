@@ -16,8 +16,8 @@ pub(crate) mod queues;
 #[cfg(test)]
 mod reading_tests;
 pub(crate) mod records;
+pub(crate) mod registry;
 mod response_body;
-pub(crate) mod schemas;
 mod security;
 mod timeout;
 pub(crate) mod topics;

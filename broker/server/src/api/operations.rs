@@ -18,7 +18,7 @@ use super::cluster::{
     activity, backups, list_connections, mirror_source, mirrors, operate_cluster, tiered_sizes,
 };
 use super::queues::{commands, definitions};
-use super::schemas;
+use super::registry;
 use super::security::alter_security::{Refusal, check_cluster, invalid};
 use super::security::{access_keys, passwords};
 use super::topics::deleted_topics;
@@ -175,7 +175,7 @@ static OPERATIONS: &[Operation] = operations! {
         "finish_jobs": Resources, Changes, Audit::Outcome;
         "purge_queue": Resources, Changes, Audit::Outcome;
     }
-    schemas::handle { "schema_request": Resources, Changes, Audit::Outcome; }
+    registry::handle { "schema_request": Resources, Changes, Audit::Outcome; }
 };
 
 /// The name of each operation, and whether a user with only Describe on the cluster may use it.

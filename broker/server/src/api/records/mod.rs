@@ -7,7 +7,6 @@ pub(super) mod list_offsets;
 pub(super) mod lookup;
 pub(super) mod offset_for_leader_epoch;
 pub(super) mod produce;
-pub(crate) mod schema_validation;
 pub(crate) mod share;
 pub(super) mod succession;
 mod time_search;

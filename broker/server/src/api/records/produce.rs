@@ -34,9 +34,9 @@ use transactional::{check_transactions, is_plain};
 
 use super::current_leaders::CurrentLeaders;
 use super::lookup::Lookup;
-use super::schema_validation;
 use super::succession::taken_over;
 use crate::api::configs::copy_permissions::check_targets;
+use crate::api::registry::validation;
 use crate::api::{Answer, ApiError, Call, Pending};
 use crate::clock;
 use crate::context::Rights;
@@ -261,8 +261,7 @@ async fn check(
             let checked = check_jobs(records.clone(), topic, clock::now().wall_ms);
             checked.map_err(|refusal| (refusal, wire_offset(view.start())))?;
         }
-        let checked =
-            schema_validation::check(&call.context, (topic, &config, view.metrics()), &records);
+        let checked = validation::check(&call.context, (topic, &config, view.metrics()), &records);
         Box::pin(checked).await.map_err(|refusal| (refusal, wire_offset(view.start())))?;
     }
     let claim = claims.make(call, &view, &config).await.map_err(|refusal| (refusal, -1))?;

@@ -23,7 +23,7 @@ use crate::api::configs::copy_permissions::check_targets;
 use crate::api::queues::definitions::submit;
 use crate::api::queues::leader::unavailable;
 use crate::api::queues::target::{SEND, partitions};
-use crate::api::records::schema_validation;
+use crate::api::registry::validation;
 use crate::clock::unix_time_ms;
 use crate::random::random_topic_id;
 
@@ -97,8 +97,7 @@ impl Session {
         });
         let records = records.map_err(|error| JobError::Invalid(error.to_string()))?;
         let metrics = self.shared.broker.metrics().topics().topic(topic);
-        let checked =
-            schema_validation::check(&self.context, (&topic.name, config, &metrics), &records);
+        let checked = validation::check(&self.context, (&topic.name, config, &metrics), &records);
         Box::pin(checked).await.map_err(|refusal| match refusal.records.first() {
             Some((_, reason)) => JobError::Invalid(format!("schema validation failed: {reason}")),
             None => unavailable(refusal.message.unwrap_or_default()),

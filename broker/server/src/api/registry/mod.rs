@@ -1,5 +1,10 @@
-//! The schema registry's API for a client of this broker, whichever port it has come to.
+//! Connects `synod_registry` to the server: its API for a client of this broker, whichever port it
+//! has come to, the registry's own `port`, and the `validation` of produced records.
 
+mod port;
+pub(super) mod validation;
+
+pub(crate) use port::Port;
 use synod_registry::rest::{self, Response, User};
 use synod_registry::{ApiError, Command};
 use synod_wire::ErrorCode;
@@ -13,12 +18,7 @@ use crate::security::audit::{AUDIT, field};
 /// The largest import, with each of its bytes escaped.
 const REQUEST_SIZE: usize = 16 << 20;
 
-pub(crate) async fn respond(
-    context: &Context,
-    method: &str,
-    target: &str,
-    body: String,
-) -> Response {
+async fn respond(context: &Context, method: &str, target: &str, body: String) -> Response {
     rest::respond(context.broker().registry(), context, method, target, body).await
 }
 

@@ -11,7 +11,7 @@ use crate::context::Context;
 
 /// A scheduled record must also pass the validation of its target. It is checked now, because
 /// nobody could be told when it is due.
-pub(crate) async fn check(
+pub(in crate::api) async fn check(
     context: &Context,
     (topic, config, metrics): (&str, &TopicConfig, &TopicMetrics),
     records: &RecordIter,

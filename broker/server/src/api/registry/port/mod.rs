@@ -26,7 +26,6 @@ use tokio::task::{LocalSet, spawn_local};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::api::schemas;
 use crate::broker::Broker;
 use crate::connection_slots::ConnectionSlots;
 use crate::http_port::{Bodies, HttpPort, IDLE_TIMEOUT, READ_TIMEOUT, http1};
@@ -119,7 +118,7 @@ impl Port {
         let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
         let method = if head.method == "HEAD" { "GET" } else { head.method.as_str() };
         match text {
-            Ok(text) => schemas::respond(&context, method, target, text).await,
+            Ok(text) => super::respond(&context, method, target, text).await,
             Err(reason) => failure(&ApiError { error_code: 400, message: reason.into() }),
         }
     }
