@@ -7,6 +7,7 @@
 mod admission;
 pub mod archive;
 mod census;
+pub mod codec;
 mod compaction;
 mod configs;
 mod create_partitions;

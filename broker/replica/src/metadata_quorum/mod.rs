@@ -5,7 +5,6 @@
 //! image, which is published to the whole broker before the response is sent. [`Group`] implements
 //! this; [`Control`] also reopens the log after the replica has stopped.
 
-mod codec;
 mod group;
 mod known;
 mod memberships;

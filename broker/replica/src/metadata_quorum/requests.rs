@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use synod_cluster::controller::codec::{AnswerBody, RequestBody};
 use synod_cluster::controller::dispatch::Reply;
 use synod_cluster::controller::{Answer, Ask, ControllerRequest};
 use synod_cluster::limits::CONTROL_BODY_SIZE;
@@ -16,7 +17,6 @@ use synod_cluster::metadata::BrokerId;
 use synod_cluster::state_log::NotDone;
 use synod_paxos::{Ballot, NodeId};
 
-use super::codec::{AnswerBody, RequestBody, decode, encode};
 use crate::messages::ControlMessage;
 
 /// Requests that wait for their answers; further ones are refused as busy.
@@ -147,7 +147,7 @@ impl Requests {
                 }
                 Controller::There(to) => {
                     let codec = RequestBody { round: to.round, ask: pending.ask.clone() };
-                    let body = encode(&codec);
+                    let body = codec.encode();
                     if body.len() > CONTROL_BODY_SIZE {
                         too_large.push(*id);
                         continue;
@@ -182,7 +182,7 @@ impl Requests {
             return;
         }
         let (first, repeatable) = (*count == 1, pending.ask.is_repeatable());
-        match decode::<AnswerBody>(body) {
+        match AnswerBody::decode(body) {
             Ok(AnswerBody { end, outcome: Ok(answer) }) if end > applied_end => {
                 pending.state = State::Answered { end, answer };
             }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_cluster::clock::PeerClocks;
+use synod_cluster::controller::codec::{AnswerBody, RequestBody};
 use synod_cluster::controller::disks::Disks;
 use synod_cluster::controller::{
     Answer, Ask, BeginControl, ControllerContext, ControllerRequest, RegisterBroker,
@@ -16,7 +17,6 @@ use synod_cluster::reply::Reply;
 use synod_cluster::state_log::{AppliedState, NotDone, Now, Service, StateLog, StateMachine};
 use synod_paxos::NodeId;
 
-use super::codec::{self, AnswerBody, RequestBody};
 use super::publish::Publish;
 use super::rebalancer::Rebalancer;
 use super::released::{Origin, Released};
@@ -108,7 +108,7 @@ impl MetadataService {
 
     /// Takes another broker's request, if this broker leads the round that it was sent to.
     pub(super) fn serve(&mut self, from: NodeId, id: u64, body: &Bytes, is_leaving: bool) {
-        let codec: RequestBody = match codec::decode(body) {
+        let codec = match RequestBody::decode(body) {
             Ok(codec) => codec,
             Err(error) => {
                 tracing::warn!(
@@ -145,13 +145,13 @@ impl MetadataService {
 
     fn answer(&mut self, to: NodeId, id: u64, outcome: Result<Answer, NotDone>) {
         let end = self.log.end();
-        let mut body = codec::encode(&AnswerBody { end, outcome });
+        let mut body = AnswerBody { end, outcome }.encode();
         if body.len() > CONTROL_BODY_SIZE {
             tracing::warn!(
                 size = body.len(),
                 "a controller response is too large to send; reporting an unknown outcome instead"
             );
-            body = codec::encode(&AnswerBody { end, outcome: Err(NotDone::Unknown) });
+            body = AnswerBody { end, outcome: Err(NotDone::Unknown) }.encode();
         }
         self.served.finish(to, id, &body);
         self.out.push((to, ControlMessage::Answer { id, body }));
