@@ -150,8 +150,9 @@ pub const LEADERSHIP_REQUEST_PARTITIONS: usize = 16 << 10;
 
 const _: () = assert!(LEADERSHIP_REQUEST_PARTITIONS * 128 < CONTROL_BODY_SIZE);
 
-/// Replica ticks after which a follower is reported as lagging: 500 ms.
-pub const LAGGING_TICKS: u32 = 5;
+/// A follower that lacks a batch of this age is reported as lagging: 1 s, which is more than the
+/// longest round trip between regions and a slow sync together.
+pub const LAGGING_TICKS: u32 = 10;
 
 const _: () = assert!(LAGGING_TICKS < IN_SYNC_LAG_TICKS);
 

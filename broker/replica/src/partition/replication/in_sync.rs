@@ -19,18 +19,51 @@ pub(crate) struct InSync {
     /// The size of the replica set that this replica was last assigned to lead.
     voter_count: u8,
     followers: Vec<Follower>,
-    /// The decided end at the previous tick. A follower that has reached it is caught up.
-    decided_before: u64,
 }
 
 #[derive(Debug)]
 struct Follower {
     node: NodeId,
     in_contact: bool,
-    /// Ticks since it last held everything that was decided one tick earlier.
+    /// The age of the oldest decided batch that it lacks, as far as `target_end` has shown it.
     behind_ticks: u32,
-    /// Consecutive ticks for which it has been caught up.
+    /// What was decided `target_ticks` ago. A follower that reaches it is behind by at most that
+    /// time, and gets a new target. So distance is a small, constant lag under any load.
+    target_end: u64,
+    target_ticks: u32,
+    /// Consecutive ticks for which it has not been lagging.
     caught_up_ticks: u32,
+}
+
+impl Follower {
+    fn new(node: NodeId, decided_end: u64) -> Follower {
+        Follower {
+            node,
+            in_contact: false,
+            behind_ticks: IN_SYNC_LAG_TICKS,
+            target_end: decided_end,
+            target_ticks: 0,
+            caught_up_ticks: 0,
+        }
+    }
+
+    fn advance(&mut self, match_end: Option<u64>, decided_end: u64, ticks: u32) {
+        self.target_ticks = self.target_ticks.saturating_add(ticks);
+        match match_end.filter(|_| self.in_contact) {
+            Some(end) if end >= self.target_end => {
+                self.behind_ticks = if end >= decided_end { 0 } else { self.target_ticks };
+                self.target_end = decided_end;
+                self.target_ticks = 0;
+            }
+            _ => self.behind_ticks = self.behind_ticks.max(self.target_ticks),
+        }
+        self.caught_up_ticks =
+            if self.is_lagging() { 0 } else { self.caught_up_ticks.saturating_add(ticks) };
+    }
+
+    fn is_lagging(&self) -> bool {
+        !self.in_contact || self.behind_ticks >= LAGGING_TICKS
+    }
 }
 
 impl InSync {
@@ -41,7 +74,6 @@ impl InSync {
             has_absent: false,
             voter_count: 1,
             followers: Vec::new(),
-            decided_before: 0,
         }
     }
 
@@ -88,31 +120,16 @@ impl InSync {
         silent_ticks: u64,
         ticks: u32,
     ) {
-        let wanted = if ticks == 0 { decided_end } else { self.decided_before };
         self.followers.retain(|known| statuses.iter().any(|(node, _)| *node == known.node));
         for (node, status) in statuses {
             let place = self.followers.iter().position(|known| known.node == *node);
             let place = place.unwrap_or_else(|| {
-                self.followers.push(Follower {
-                    node: *node,
-                    in_contact: false,
-                    behind_ticks: IN_SYNC_LAG_TICKS,
-                    caught_up_ticks: 0,
-                });
+                self.followers.push(Follower::new(*node, decided_end));
                 self.followers.len() - 1
             });
             let follower = &mut self.followers[place];
             follower.in_contact = status.silent_ticks < silent_ticks;
-            if follower.in_contact && status.match_end.is_some_and(|end| end >= wanted) {
-                follower.behind_ticks = 0;
-                follower.caught_up_ticks = follower.caught_up_ticks.saturating_add(ticks);
-            } else {
-                follower.behind_ticks = follower.behind_ticks.saturating_add(ticks);
-                follower.caught_up_ticks = 0;
-            }
-        }
-        if ticks > 0 {
-            self.decided_before = decided_end;
+            follower.advance(status.match_end, decided_end, ticks);
         }
     }
 
@@ -128,8 +145,7 @@ impl InSync {
 
     /// The followers that are reported to operators as lagging.
     pub(crate) fn lagging(&self) -> impl Iterator<Item = NodeId> + '_ {
-        let lags = |it: &&Follower| !it.in_contact || it.behind_ticks >= LAGGING_TICKS;
-        self.followers.iter().filter(lags).map(|follower| follower.node)
+        self.followers.iter().filter(|follower| follower.is_lagging()).map(|follower| follower.node)
     }
 
     /// Whether a follower has been silent for so long that further ticks cannot change its state.
@@ -185,6 +201,34 @@ mod tests {
         assert_eq!((count(&in_sync), in_sync.caught_up_ticks(NODE)), (1, 0));
         in_sync.clear();
         assert_eq!(in_sync.count(|_| true), 1);
+    }
+
+    #[test]
+    fn follower_under_constant_load_lags_only_if_its_delay_reaches_the_limit() {
+        let limit = u64::from(LAGGING_TICKS);
+        for (delay_ticks, is_lagging) in [(0, false), (3, false), (limit - 1, false), (limit, true)]
+        {
+            let mut in_sync = with_min_count(1);
+            for tick in 100..200 {
+                look(&mut in_sync, Some(tick - delay_ticks), 0, tick);
+                if tick >= 100 + 3 * limit {
+                    assert_eq!(in_sync.lagging().count(), usize::from(is_lagging), "{delay_ticks}");
+                    assert_eq!(in_sync.caught_up_ticks(NODE) == 0, is_lagging, "{delay_ticks}");
+                    assert_eq!(in_sync.count(|_| true), 2, "{delay_ticks}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn follower_that_copies_a_backlog_lags_until_it_is_near_the_end() {
+        let mut in_sync = with_min_count(1);
+        for tick in 0..=100 {
+            look(&mut in_sync, Some(2 * tick), 0, 100 + tick);
+            let is_near = 100 - tick < u64::from(LAGGING_TICKS);
+            assert!(is_near || in_sync.lagging().count() == 1, "{tick}");
+        }
+        assert_eq!(in_sync.lagging().count(), 0);
     }
 
     #[test]
