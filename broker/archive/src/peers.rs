@@ -44,6 +44,8 @@ pub(crate) enum Request {
     LoadSkipping(TopicId, u32, Box<Restoration>, Vec<Range<u64>>),
     /// Runs a cleanup. Returns its report, or `None` if the request must be repeated.
     Clean(CleanupRequest),
+    /// As `Pause`, with the milliseconds that the slowest broker took to respond to `Ping`.
+    PauseAcross(PauseId, u64),
 }
 
 pub(crate) type Positions = Vec<([u8; 16], u32, Position)>;

@@ -89,7 +89,8 @@ async fn serve_peer(archive: &Rc<Archive>, request: &[u8]) -> Result<Bytes> {
     match postcard::from_bytes(request).map_err(unavailable)? {
         Request::Ping => encode(Ok(())),
         Request::Check(marker) => encode(archive.check_access(&marker).await),
-        Request::Pause(id) => encode(cut::pause(archive, id).await),
+        Request::Pause(id) => encode(cut::pause(archive, id, 0).await),
+        Request::PauseAcross(id, ms) => encode(cut::pause(archive, id, ms).await),
         Request::Unpause(id) => encode(cut::unpause(archive, id).await),
         Request::Save(topic, index, cut) => {
             encode(Leader::of(archive, topic.partition(index))?.save(cut, Scope::All).await)

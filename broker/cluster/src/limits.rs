@@ -97,6 +97,10 @@ pub const REOPEN_FREE_SIZE: u64 = 4 << 20;
 const _: () = assert!(RESEND_TICKS * 3 < CHECK_QUORUM_TICKS);
 const _: () = assert!(CHECK_QUORUM_TICKS < IN_SYNC_LAG_TICKS);
 
+/// The longest round trip between brokers that timeouts and windows allow for. A longer one is
+/// caused by a fault or a queue, which must not stretch them further.
+pub const MAX_ROUND_TRIP_MS: u64 = 400;
+
 /// Ticks between two heartbeats of a broker to each other broker: 100 ms.
 pub const HEARTBEAT_TICKS: u32 = 2;
 

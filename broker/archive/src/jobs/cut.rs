@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::future::try_join_all;
-use synod_cluster::metadata::MetadataImage;
+use synod_cluster::metadata::{DEFAULTS_LEVEL, MetadataImage};
 use synod_log::PartitionKey;
 use synod_replica::calls::{Job, PauseId};
 use synod_replica::partition::Position;
@@ -28,8 +28,13 @@ pub(super) async fn take(archive: &Archive, round: u32) -> Result<Cut> {
     let brokers = archive.live_brokers();
     let id = (round, archive.next_number());
     // A broker that does not respond would make the others wait for the whole pause.
+    let began_ms = archive.now().mono_ms;
     archive.call_all::<()>(&brokers, Request::Ping).await.into_iter().collect::<Result>()?;
-    let paused = archive.call_all::<()>(&brokers, Request::Pause(id)).await;
+    let pause = match archive.image().has_level(DEFAULTS_LEVEL) {
+        true => Request::PauseAcross(id, archive.now().mono_ms - began_ms),
+        false => Request::Pause(id),
+    };
+    let paused = archive.call_all::<()>(&brokers, pause).await;
     let image = archive.image();
     let time_ms = archive.now().wall_ms;
     let responses = archive.call_all::<Positions>(&brokers, Request::Unpause(id)).await;
@@ -63,8 +68,8 @@ async fn on_all_shards<T: Send + 'static>(
     .await
 }
 
-pub(crate) async fn pause(archive: &Archive, id: PauseId) -> Result {
-    on_all_shards(archive, |reply| Job::Pause(id, reply)).await.map(drop)
+pub(crate) async fn pause(archive: &Archive, id: PauseId, round_trip_ms: u64) -> Result {
+    on_all_shards(archive, |reply| Job::Pause { id, round_trip_ms, reply }).await.map(drop)
 }
 
 /// Leaves out the partitions whose leader changes before their positions are decided.

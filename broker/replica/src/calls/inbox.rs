@@ -28,7 +28,11 @@ pub enum Job {
     /// The same, but the records in the object store stay.
     DeleteLocal(PartitionKey, u64, DeleteReply),
     /// Hold back all appends for a backup's cut.
-    Pause(PauseId, Reply<()>),
+    Pause {
+        id: PauseId,
+        round_trip_ms: u64,
+        reply: Reply<()>,
+    },
     Unpause(PauseId, Reply<Option<Positions>>),
     Inspect(PartitionKey, Box<Look>),
     /// Ask a quorum whether the replica leads in this round.

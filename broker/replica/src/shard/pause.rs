@@ -3,13 +3,14 @@
 //! If all shards of a cluster are paused at one time, no record before their positions can depend
 //! on a record after them. The logs then look as they would after a power cut.
 
+use synod_cluster::limits::MAX_ROUND_TRIP_MS;
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_cluster::state_log::Now;
 
 use super::Shard;
 use crate::calls::{PauseId, Positions};
 
-/// A pause ends by itself after this time, and its cut fails.
+/// A pause ends by itself after this time and two round trips, and its cut fails. It needs one.
 const MAX_PAUSE_MS: u64 = 180;
 
 #[derive(Debug, Default)]
@@ -21,13 +22,15 @@ pub(super) struct Pause {
 }
 
 impl Shard {
-    pub(super) fn pause(&mut self, id: PauseId, now: Now) {
+    /// `round_trip_ms` is that from the controller to the farthest broker.
+    pub(super) fn pause(&mut self, id: PauseId, round_trip_ms: u64, now: Now) {
         if id > self.pause.id {
             for view in self.partitions.all().map(|it| it.view()) {
                 view.set_unsaved(view.start().max(view.tiered_end())..view.log_end());
             }
             let led = self.partitions.all().filter_map(|it| Some((it.key(), it.position()?)));
-            let deadline_ms = self.pause.deadline_ms.or(Some(now.mono_ms + MAX_PAUSE_MS));
+            let longest_ms = MAX_PAUSE_MS + 2 * round_trip_ms.min(MAX_ROUND_TRIP_MS);
+            let deadline_ms = self.pause.deadline_ms.or(Some(now.mono_ms + longest_ms));
             self.pause = Pause { id, deadline_ms, positions: led.collect() };
         }
     }

@@ -35,8 +35,8 @@ impl Shard {
             match job {
                 Job::Serve(key, request) => self.serve(key, request, now),
                 Job::Append(request) => self.handle_request(ShardRequest::Append(request), now)?,
-                Job::Pause(id, reply) => {
-                    self.pause(id, now);
+                Job::Pause { id, round_trip_ms, reply } => {
+                    self.pause(id, round_trip_ms, now);
                     reply.send(());
                 }
                 Job::Unpause(id, reply) => reply.send(self.unpause(id)),
