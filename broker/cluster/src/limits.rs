@@ -111,6 +111,14 @@ pub const BROKER_TIMEOUT_TICKS: u32 = 10;
 /// records. Longer than the timeout after which the other brokers start an election.
 pub const METADATA_CHECK_QUORUM_TICKS: u32 = 12;
 
+/// What both timeouts grow by with distance. TCP holds back all later heartbeats until it has
+/// repeated a lost one, which takes a round trip; this allows for two losses in a row. It is zero
+/// on one site.
+#[must_use]
+pub fn retransmission_ticks(round_trip_ms: u64) -> u32 {
+    (2 * round_trip_ms.min(MAX_ROUND_TRIP_MS) / REPLICA_TICK.as_millis() as u64) as u32
+}
+
 const _: () = assert!(BROKER_TIMEOUT_TICKS >= 3 * HEARTBEAT_TICKS);
 const _: () = assert!(METADATA_CHECK_QUORUM_TICKS > BROKER_TIMEOUT_TICKS);
 

@@ -132,6 +132,11 @@ impl Election {
         election
     }
 
+    /// Changes [`ElectionConfig::timeout_ticks`].
+    pub fn set_timeout(&mut self, ticks: u32) {
+        self.config.timeout_ticks = ticks;
+    }
+
     /// Changes the membership. A leader that is still a voter campaigns at once with the new set.
     pub fn handle_set(&mut self, set: ReplicaSet) {
         self.heard.retain(|node, _| set.is_voter(*node));

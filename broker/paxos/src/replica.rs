@@ -273,6 +273,11 @@ impl Replica {
         }
     }
 
+    /// Changes [`ReplicaConfig::check_quorum_ticks`].
+    pub fn set_check_quorum(&mut self, ticks: u32) {
+        self.core.config.check_quorum_ticks = ticks;
+    }
+
     /// Advances time by one tick: resends unacknowledged messages and checks the leader's quorum.
     pub fn handle_tick(&mut self) {
         self.core.tick += 1;

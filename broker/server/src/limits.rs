@@ -178,7 +178,7 @@ const _: () = assert!(DIAL_BACK_TIMEOUT.as_millis() < HELLO_TIMEOUT.as_millis())
 pub(crate) const DIAL_PAUSE: Duration = Duration::from_millis(25);
 pub(crate) const DIAL_PAUSE_LIMIT: Duration = Duration::from_millis(500);
 
-/// A connection to a peer is closed if a write makes no progress for this long.
+/// A connection to a peer is closed if no byte of a frame arrives for this long.
 pub(crate) const PEER_STALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Interval of the keepalives from the reading side of a connection between brokers, and the time

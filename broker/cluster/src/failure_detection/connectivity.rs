@@ -96,6 +96,11 @@ impl Connectivity {
         }
     }
 
+    /// Changes the silence after which a broker counts as gone.
+    pub fn set_timeout(&mut self, ticks: u32) {
+        self.timeout_ticks = ticks.into();
+    }
+
     /// The cluster has these brokers from now on.
     pub fn handle_membership(&mut self, membership: Arc<Membership>) {
         self.heard.retain(|broker, _| membership.member(*broker).is_some());

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use synod_cluster::controller::{Ask, ControllerContext, ControllerRequest, RegisterBroker};
 use synod_cluster::failure_detection::connectivity::{Connectivity, Report, Sighting};
 use synod_cluster::failure_detection::status::BrokerStatus;
-use synod_cluster::limits::{BROKER_TIMEOUT_TICKS, HEARTBEAT_TICKS};
+use synod_cluster::limits::{BROKER_TIMEOUT_TICKS, HEARTBEAT_TICKS, retransmission_ticks};
 use synod_cluster::metadata::{
     AdminError, BrokerId, IncarnationId, Membership, MetadataImage, TopicId, named,
 };
@@ -344,6 +344,14 @@ impl Group {
     pub fn handle_status(&mut self, status: BrokerStatus) {
         let connectivity = Arc::make_mut(&mut self.host.service_mut().connectivity);
         connectivity.handle_status(BrokerId(self.me.0), status);
+    }
+
+    pub(super) fn handle_round_trip(&mut self, round_trip_ms: u64) {
+        let ticks = retransmission_ticks(round_trip_ms);
+        let connectivity = Arc::make_mut(&mut self.host.service_mut().connectivity);
+        connectivity.set_timeout(BROKER_TIMEOUT_TICKS + ticks);
+        self.election.set_timeout(BROKER_TIMEOUT_TICKS + ticks);
+        self.partition.set_check_quorum(self.replica.check_quorum_ticks + ticks);
     }
 
     /// Takes a request of this broker.

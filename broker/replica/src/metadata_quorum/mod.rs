@@ -102,6 +102,11 @@ impl Control {
         self.group.handle_status(status);
     }
 
+    /// Takes the round trip to the farthest broker, before each tick.
+    pub fn handle_round_trip(&mut self, round_trip_ms: u64) {
+        self.group.handle_round_trip(round_trip_ms);
+    }
+
     /// Takes what another broker says.
     ///
     /// # Errors

@@ -70,6 +70,12 @@ impl Shard {
         Ok(())
     }
 
+    /// Handles the progress of a slow transfer to or from a broker. Messages wait behind it, so a
+    /// missing response is no fault.
+    pub fn handle_transfer(&mut self, node: NodeId) {
+        self.effects.windows.note_transfer(node);
+    }
+
     fn begin_replica_tick(&mut self, is_heard: impl Fn(NodeId) -> bool) {
         let image = self.reconciler.image();
         let large = image.membership().filter(|membership| !membership.is_hub(self.place.broker));

@@ -244,7 +244,7 @@ impl<'a> Connection<'a> {
         }
         self.context.broker().metrics().connections.sent_size.add(size as u64);
         self.context.entry().note_sent(size);
-        let mut write = pin!(Segments::new(&segments).write(&mut self.writer, None));
+        let mut write = pin!(Segments::new(&segments).write(&mut self.writer));
         poll_fn(|task| {
             let written = write.as_mut().poll(task);
             // A client that does not read its responses must not hold up other connections.

@@ -219,7 +219,7 @@ impl Login<'_> {
     }
 
     async fn send(&mut self, segments: &[Bytes]) -> Result<()> {
-        Ok(Segments::new(segments).write(self.writer, None).await?)
+        Ok(Segments::new(segments).write(self.writer).await?)
     }
 }
 

@@ -532,8 +532,7 @@ mod tests {
             .map(|i| Bytes::from(vec![i as u8; if i % 7 == 0 { 0 } else { i * 13 }]))
             .collect();
         let expected: Vec<u8> = segments.concat();
-        let task =
-            tokio::spawn(async move { Segments::new(&segments).write(&mut write, None).await });
+        let task = tokio::spawn(async move { Segments::new(&segments).write(&mut write).await });
         let mut got = vec![0; expected.len()];
         client.read_exact(&mut got).await.expect("read");
         assert_eq!(got, expected);

@@ -35,24 +35,14 @@ impl<'a> Segments<'a> {
     /// Writes all buffers with as few vectored writes as possible.
     ///
     /// # Errors
-    /// The connection broke, or a write made no progress for the duration `stall`.
-    pub(crate) async fn write(
-        mut self,
-        socket: &mut (impl AsyncWrite + Unpin),
-        stall: Option<Duration>,
-    ) -> io::Result<()> {
+    /// The connection broke.
+    pub(crate) async fn write(mut self, socket: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         let mut pace = Pace::default();
         while !self.rest.is_empty() {
             let slices = self.slices();
             let is_empty = slices.iter().all(|slice| slice.is_empty());
-            let write = async {
-                let written = self.write_some(socket, &slices).await?;
-                socket.flush().await.map(|()| written)
-            };
-            let written = match stall {
-                Some(stall) => tokio::time::timeout(stall, write).await??,
-                None => write.await?,
-            };
+            let written = self.write_some(socket, &slices).await?;
+            socket.flush().await?;
             if written == 0 && !is_empty {
                 return Err(io::ErrorKind::WriteZero.into());
             }
@@ -143,7 +133,7 @@ mod tests {
         let segments = [1, 8 * SOCKET_WRITE_SIZE, 7].map(|size| Bytes::from(vec![0; size]));
         let (mut written, mut turns) = (Vec::new(), 1);
         {
-            let mut write = pin!(Segments::new(&segments).write(&mut written, None));
+            let mut write = pin!(Segments::new(&segments).write(&mut written));
             let mut context = Context::from_waker(Waker::noop());
             while write.as_mut().poll(&mut context).is_pending() {
                 turns += 1;

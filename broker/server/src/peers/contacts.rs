@@ -1,4 +1,4 @@
-//! The time of the last heartbeat from each peer.
+//! The time of the last heartbeat from each peer, and what its connections have measured.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,6 +33,10 @@ struct Peers {
 struct Contact {
     /// Microseconds after `origin`, plus one; 0 = never.
     heard: AtomicU64,
+    /// When a slow transfer to or from it last made progress, in the same unit.
+    transferred: AtomicU64,
+    /// In microseconds; 0 = not measured.
+    round_trip: AtomicU64,
     /// It was refused since, because its data directory is an older copy.
     is_older_copy: AtomicBool,
 }
@@ -85,6 +89,39 @@ impl Contacts {
             contact.heard.fetch_max(self.stamp(Instant::now()), Relaxed);
             contact.is_older_copy.store(false, Relaxed);
         }
+    }
+
+    /// Notes that a part of a slow frame to or from `node` has arrived.
+    pub(super) fn note_transfer(&self, node: NodeId) {
+        if let Some(contact) = self.of(node) {
+            contact.transferred.store(self.stamp(Instant::now()), Relaxed);
+        }
+    }
+
+    /// Calls `visit` for each peer with such a transfer at or after `instant`.
+    pub(crate) fn for_transfers_since(&self, instant: Instant, visit: impl FnMut(NodeId)) {
+        let peers = self.peers.load();
+        let since = self.stamp(instant);
+        let recent = peers.contacts.iter().filter(|(_, it)| it.transferred.load(Relaxed) >= since);
+        recent.map(|(node, _)| *node).for_each(visit);
+    }
+
+    pub(super) fn note_round_trip(&self, node: NodeId, round_trip: Duration) {
+        if let Some(contact) = self.of(node) {
+            contact.round_trip.store((round_trip.as_micros() as u64).max(1), Relaxed);
+        }
+    }
+
+    /// The last measurement, however old.
+    pub(crate) fn round_trip(&self, node: NodeId) -> Option<Duration> {
+        let micros = self.of(node)?.round_trip.load(Relaxed);
+        (micros > 0).then(|| Duration::from_micros(micros))
+    }
+
+    /// The round trip to the farthest peer.
+    pub(crate) fn longest_round_trip_ms(&self) -> u64 {
+        let peers = self.peers.load();
+        peers.contacts.values().map(|it| it.round_trip.load(Relaxed)).max().unwrap_or(0) / 1000
     }
 
     /// Notes that a peer's metadata has this broker as lost.

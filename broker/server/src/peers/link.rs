@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use synod_cluster::config::Voter;
+use synod_cluster::limits::MAX_ROUND_TRIP_MS;
 use synod_cluster::metadata::BrokerId;
 use synod_paxos::NodeId;
 use synod_replica::messages::ControlMessage;
@@ -16,12 +18,13 @@ use super::backoff::Backoff;
 use super::channel::Channel;
 use super::dial::{Dialed, dial};
 use super::hello::Session;
-use super::pack::{Sequence, pack};
-use super::ping;
+use super::pack::{Packed, Sequence, pack};
+use super::ping::{self, Signal};
 use super::presence::Presence;
+use super::probes::Probes;
 use super::queue::Queue;
 use super::registry::PeerRegistry;
-use crate::limits::{DIAL_PAUSE_LIMIT, PEER_PACK_SIZE, PEER_STALL_TIMEOUT};
+use crate::limits::{DIAL_PAUSE_LIMIT, PEER_PACK_SIZE, PEER_PING_TIMEOUT, PEER_STALL_TIMEOUT};
 use crate::metrics::LinkMetrics;
 use crate::net::{Segments, Stream, WriteHalf};
 
@@ -131,28 +134,84 @@ impl LinkTask {
 
     async fn send_all(&self, socket: Stream, session: Session) -> io::Error {
         let (read, write) = socket.into_split();
+        let peer = NodeId(self.peer);
+        let contacts = &self.registry.contacts;
+        let feedback = Mutex::default();
+        let on_signal = |signal| match signal {
+            Signal::Beat => {}
+            Signal::Echo => {
+                let round_trip = lock(&feedback).probes.handle_echo(Instant::now());
+                // The probes of the other channels wait behind batches.
+                if let Some(round_trip) = round_trip.filter(|_| self.channel == Channel::Control) {
+                    contacts.note_round_trip(peer, round_trip);
+                }
+            }
+            Signal::Transfer => {
+                lock(&feedback).has_transferred = true;
+                contacts.note_transfer(peer);
+            }
+        };
+        // A lost keepalive may need several retransmissions, of at least a round trip each.
+        let silence = || {
+            let round_trip = contacts.round_trip(peer).unwrap_or_default();
+            PEER_PING_TIMEOUT + 4 * round_trip.min(Duration::from_millis(MAX_ROUND_TRIP_MS))
+        };
         tokio::select! {
-            error = ping::lost(read) => error,
-            error = self.write_all(write, session) => error,
+            error = ping::lost(read, silence, on_signal) => error,
+            error = self.write_all(write, session, &feedback) => error,
         }
     }
 
-    async fn write_all(&self, mut write: WriteHalf, Session(session): Session) -> io::Error {
+    async fn write_all(
+        &self,
+        mut write: WriteHalf,
+        Session(session): Session,
+        feedback: &Mutex<Feedback>,
+    ) -> io::Error {
         let mut sequence = Sequence::new(session);
         let (mut messages, mut packed) = (Vec::new(), Vec::new());
         loop {
-            self.queue.filled().await;
-            self.queue.take(&mut messages, PEER_PACK_SIZE);
-            self.registry.stamp(&mut messages);
+            let is_probe = lock(feedback).probes.poll_send(Instant::now());
+            if !is_probe {
+                self.queue.filled().await;
+                self.queue.take(&mut messages, PEER_PACK_SIZE);
+                self.registry.stamp(&mut messages);
+            }
             pack(&mut sequence, std::mem::take(&mut messages), &mut packed);
             for frame in packed.drain(..) {
-                let segments = Segments::new(&frame.segments);
-                if let Err(error) = segments.write(&mut write, Some(PEER_STALL_TIMEOUT)).await {
+                if let Err(error) = write_frame(&frame, &mut write, feedback).await {
                     return error;
                 }
-                self.metrics.frames.add(1);
+                self.metrics.frames.add(u64::from(!is_probe));
             }
             self.metrics.queued_size.set(self.queue.size() as i64);
+        }
+    }
+}
+
+/// What the reader's signals have told about a connection.
+#[derive(Debug, Default)]
+struct Feedback {
+    probes: Probes,
+    /// The reader has received a part of a frame since the writer last looked.
+    has_transferred: bool,
+}
+
+fn lock(feedback: &Mutex<Feedback>) -> MutexGuard<'_, Feedback> {
+    feedback.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Takes as long as the link needs, while the reader reports that bytes arrive.
+async fn write_frame(
+    frame: &Packed,
+    write: &mut WriteHalf,
+    feedback: &Mutex<Feedback>,
+) -> io::Result<()> {
+    let mut written = pin!(Segments::new(&frame.segments).write(write));
+    loop {
+        match tokio::time::timeout(PEER_STALL_TIMEOUT, &mut written).await {
+            Err(_) if std::mem::take(&mut lock(feedback).has_transferred) => {}
+            result => return result?,
         }
     }
 }

@@ -14,7 +14,7 @@
 //! | `formation`, `admission` | founding a cluster; joining one |
 //! | `callers` | noticing that a running cluster counts this broker as a member |
 //! | `calls` | requests to other brokers for transactions and the KV store |
-//! | `ping` | keepalives, which the reading side of a connection sends |
+//! | `ping`, `probes` | keepalives, which the reading side of a connection sends; round trips |
 //! | `listener`, `reader` | accepting connections; reading their messages |
 
 mod admission;
@@ -36,6 +36,7 @@ mod log_limiter;
 mod pack;
 mod ping;
 mod presence;
+mod probes;
 mod queue;
 mod reader;
 mod registry;

@@ -20,7 +20,7 @@ use super::frame::{Frame, FrameDecoder, FrameError};
 use super::hello::Session;
 use super::listener::Received;
 use super::pack::{Sequence, unpack};
-use super::ping;
+use super::ping::{self, Arrivals};
 use super::registry::PeerRegistry;
 use crate::handles::shard::ShardHandle;
 use crate::limits::{BRIEF_CHECK_SIZE, TRANSFER_TURN_SIZE};
@@ -87,10 +87,12 @@ impl Introduced {
 
     async fn read_all(self, receiver: Receiver) -> Result<(), FrameError> {
         let (read, write) = self.socket.attach()?.into_split();
+        let contacts = self.registry.contacts.clone();
+        let arrivals = Arrivals::default();
         let messages = Messages { registry: self.registry, from: self.from, receiver };
         tokio::select! {
-            ended = messages.take(read, self.session) => ended,
-            error = ping::beat(write) => Err(error.into()),
+            ended = messages.take(read, self.session, &arrivals) => ended,
+            error = ping::beat(write, &arrivals, || contacts.note_transfer(self.from)) => Err(error.into()),
         }
     }
 }
@@ -128,10 +130,11 @@ impl Frames {
     }
 
     /// The next one; `None` where the peer closed between two of them.
-    async fn next(&mut self) -> Result<Option<Frame>, FrameError> {
+    async fn next(&mut self, arrivals: &Arrivals) -> Result<Option<Frame>, FrameError> {
         loop {
             if let Some(frame) = self.decoder.decode(&mut self.buffer)? {
                 self.was_large = frame.payload.len() > READ_SIZE / 2;
+                arrivals.note_frame();
                 return Ok(Some(frame));
             }
             let is_head = self.was_large && self.buffer.is_empty();
@@ -142,6 +145,7 @@ impl Frames {
             if size == 0 {
                 return self.decoder.decode_eof(&mut self.buffer);
             }
+            arrivals.note_bytes();
             self.pace.moved(size).await;
         }
     }
@@ -155,13 +159,22 @@ struct Messages {
 }
 
 impl Messages {
-    async fn take(self, socket: ReadHalf, session: Session) -> Result<(), FrameError> {
+    async fn take(
+        self,
+        socket: ReadHalf,
+        session: Session,
+        arrivals: &Arrivals,
+    ) -> Result<(), FrameError> {
         let Messages { registry, from, receiver } = self;
         let mut frames = Frames::new(socket);
         let mut sequence = Sequence::new(session.0);
         let budget = InboundBudget::new();
-        while let Some(frame) = frames.next().await? {
+        while let Some(frame) = frames.next(arrivals).await? {
             let mut messages = unpack(&mut sequence, frame)?;
+            if messages.is_empty() {
+                arrivals.note_probe();
+                continue;
+            }
             check_large(&mut messages).await;
             let size = messages.iter().map(ControlMessage::cost).sum();
             let share = budget.take(size).await;

@@ -146,6 +146,7 @@ impl Partition {
                 status.awaited_end.is_some_and(|end| end <= self.replica.durable_end());
             if !is_awaited
                 || !self.has_flow_control()
+                || effects.windows.is_transferring(status.node)
                 || !self.transit.cold_reads.messages.is_empty()
             {
                 continue;

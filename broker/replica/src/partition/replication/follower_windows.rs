@@ -35,6 +35,8 @@ struct Peer {
     silent_ticks: u32,
     /// Counts down from the last tick in which some leader had waited too long for a response.
     overdue_ticks_left: u32,
+    /// Counts down from the last progress of a slow transfer to or from it.
+    transfer_ticks_left: u32,
 }
 
 /// A message of batches, which takes a part of its window until it is dropped.
@@ -109,6 +111,16 @@ impl FollowerWindows {
         peer.overdue_ticks_left = 0;
     }
 
+    pub(crate) fn note_transfer(&mut self, node: NodeId) {
+        self.note_response(node);
+        self.peer(node).transfer_ticks_left = CHECK_QUORUM_TICKS;
+    }
+
+    /// Whether messages to or from a broker wait behind a slow transfer that makes progress.
+    pub(super) fn is_transferring(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.transfer_ticks_left > 0)
+    }
+
     pub(super) fn note_overdue(&mut self, from: NodeId) {
         self.peer(from).overdue_ticks_left = OVERDUE_TICKS;
     }
@@ -123,6 +135,7 @@ impl FollowerWindows {
                 unresponsive.push(*node);
             }
             peer.overdue_ticks_left = peer.overdue_ticks_left.saturating_sub(1);
+            peer.transfer_ticks_left = peer.transfer_ticks_left.saturating_sub(1);
         }
         unresponsive
     }
@@ -132,6 +145,7 @@ impl FollowerWindows {
             window: Rc::new(RefCell::new(Window::new(self.bounds.clone()))),
             silent_ticks: 0,
             overdue_ticks_left: 0,
+            transfer_ticks_left: 0,
         })
     }
 }
@@ -185,5 +199,19 @@ mod tests {
         windows.note_response(PEER);
         windows.note_overdue(PEER);
         assert_eq!(windows.handle_tick(), [], "only one of its replicas is offline");
+    }
+
+    #[test]
+    fn slow_transfer_counts_as_contact_only_while_it_makes_progress() {
+        let mut windows = FollowerWindows::default();
+        windows.note_overdue(PEER);
+        for _ in 0..100 {
+            windows.note_transfer(PEER);
+            assert!(windows.handle_tick().is_empty() && windows.is_transferring(PEER));
+        }
+        (0..CHECK_QUORUM_TICKS).for_each(|_| drop(windows.handle_tick()));
+        assert!(!windows.is_transferring(PEER));
+        windows.note_overdue(PEER);
+        assert_eq!(windows.handle_tick(), [PEER]);
     }
 }

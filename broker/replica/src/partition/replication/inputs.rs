@@ -26,6 +26,11 @@ impl Partition {
         self.replica.confirmed()
     }
 
+    /// See [`Replica::set_check_quorum`](synod_paxos::Replica::set_check_quorum).
+    pub(crate) fn set_check_quorum(&mut self, ticks: u32) {
+        self.replica.set_check_quorum(ticks);
+    }
+
     /// See [`Replica::set_learning`](synod_paxos::Replica::set_learning).
     pub fn set_copying(&mut self, is_copying: bool) {
         self.replica.set_learning(is_copying);

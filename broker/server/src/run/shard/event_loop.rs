@@ -88,6 +88,7 @@ pub(super) struct EventLoop {
     pub(super) syncs: Syncs,
     pub(super) progress: Arc<ShardProgress>,
     started: Instant,
+    last_tick: Instant,
 }
 
 impl EventLoop {
@@ -149,6 +150,7 @@ impl EventLoop {
             events: Arc::default(),
             syncs: Syncs::default(),
             started: *STARTED,
+            last_tick: Instant::now(),
         }
     }
 
@@ -241,7 +243,10 @@ impl EventLoop {
             let status = *self.broker.watchdog().status();
             clock::set_peers(control.peer_clocks());
             control.handle_status(BrokerStatus { wall_ms: unix_time_ms(), ..status });
+            control.handle_round_trip(self.contacts.longest_round_trip_ms());
         }
+        let last_tick = std::mem::replace(&mut self.last_tick, Instant::now());
+        self.contacts.for_transfers_since(last_tick, |node| self.shard.handle_transfer(node));
         let (contacts, started) = (&self.contacts, self.started);
         let heard = |node: NodeId, since_ms| {
             contacts.heard_since(node, started + Duration::from_millis(since_ms))
