@@ -13,6 +13,7 @@ use synod_cluster::kafka_config::ConfigView;
 use synod_cluster::metadata::MetadataImage;
 use synod_cluster::text::shown;
 use synod_replica::directory::Directory;
+use synod_replica::partition::ReplicaSets;
 use synod_wire::{ApiKey, RequestHeader, Str};
 use tokio::time::Instant;
 
@@ -21,6 +22,7 @@ use crate::broker::Broker;
 use crate::handles::controller::ControllerHandle;
 use crate::handles::disconnect::HangUp;
 use crate::limits::CARRY_OUT_TIMEOUT;
+use crate::memory::admission::Ticket;
 use crate::net::plain;
 use crate::open_connections::Client;
 use crate::security::{Listener, verify_caller};
@@ -56,6 +58,8 @@ struct Connection {
     has_password: AtomicBool,
     had_unhosted_batch: AtomicBool,
     misdirected_until: Mutex<Option<Instant>>,
+    /// Those of all partitions that it has written to.
+    replica_sets: Mutex<ReplicaSets>,
     awaited_offsets: Mutex<Option<AwaitedOffsets>>,
 }
 
@@ -86,6 +90,7 @@ impl Context {
             denial: Default::default(),
             has_password: AtomicBool::default(),
             had_unhosted_batch: AtomicBool::default(),
+            replica_sets: Mutex::default(),
             misdirected_until: Mutex::default(),
             awaited_offsets: Mutex::default(),
         });
@@ -159,6 +164,19 @@ impl Context {
     /// Records that an idempotent batch was rejected because its partition is not hosted here.
     pub(crate) fn note_unhosted_batch(&self) {
         self.connection.had_unhosted_batch.store(true, Ordering::Relaxed);
+    }
+
+    /// For the connection's next produce request.
+    pub(crate) fn admission_ticket(&self, size: u64) -> Ticket {
+        let sets = self.add_replica_sets(ReplicaSets::default());
+        self.broker().admission().ticket(self.number(), sets, size)
+    }
+
+    /// Notes that the connection writes to these replicas. Returns all that it has written to.
+    pub(crate) fn add_replica_sets(&self, sets: ReplicaSets) -> ReplicaSets {
+        let mut all = self.connection.replica_sets.lock().unwrap_or_else(PoisonError::into_inner);
+        *all = all.with(sets);
+        *all
     }
 
     /// Whether that has ever happened on this connection.

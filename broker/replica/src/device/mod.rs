@@ -4,12 +4,14 @@
 //! |---|---|
 //! | `state` | the write mode, from the times of syncs |
 //! | `window` | how many bytes are in flight, from clients and to each follower |
+//! | `baseline` | how long work may take in a window |
 //! | `background` | the pauses of catch-up, compaction, scrubs, uploads and cold reads |
 //! | `stall` | whether the disk has stopped |
 //!
 //! Time is an input to all of it, so the server and the simulator make the same decisions.
 
 mod background;
+mod baseline;
 mod stall;
 mod state;
 mod window;
@@ -18,6 +20,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use background::Background;
 pub use background::MAX_STEP_MS;
+pub use baseline::{Baseline, Began, target_ms};
 pub use stall::stall_time;
 use state::Device;
 pub use state::{SLOW_SYNC, SyncKind, SyncSample};

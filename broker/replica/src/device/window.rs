@@ -3,7 +3,8 @@
 //! The limit needs no measured bandwidth. It grows while work finishes within its target time and
 //! shrinks in proportion when work takes longer, so it follows a device or a link whose speed
 //! changes. A *flow* is a source of work, such as a connection. One that stays within its share of
-//! the limit never waits; the others take turns.
+//! the limit never waits. The others go in the order in which their work would end if all flows
+//! got equal shares, so a small request does not wait for a large one of each other flow.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
@@ -21,7 +22,10 @@ pub struct Window<F> {
     peak_size: u64,
     /// The flows that have work in flight or wait.
     flows: BTreeMap<F, Flow>,
-    waiting: VecDeque<F>,
+    /// Each with the value of `share_size` at which its work would end, in ascending order.
+    waiting: VecDeque<(u64, F)>,
+    /// The bytes that each flow would have got so far with equal shares.
+    share_size: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -41,6 +45,7 @@ impl<F: Copy + Ord> Window<F> {
             peak_size: 0,
             flows: BTreeMap::new(),
             waiting: VecDeque::new(),
+            share_size: 0,
         }
     }
 
@@ -48,33 +53,44 @@ impl<F: Copy + Ord> Window<F> {
         self.limit
     }
 
+    /// Whether no flow has work in flight or waits.
+    pub fn is_idle(&self) -> bool {
+        self.flows.is_empty()
+    }
+
     /// Whether a flow may begin work of this size now. If not, it waits, and should try again when
     /// it [is due](Window::due) or some of its work has ended. A flow that is due may exceed the
     /// limit, so work of any size gets its turn.
     pub fn request(&mut self, flow: F, size: u64) -> bool {
-        let is_first = self.waiting.front().is_none_or(|first| *first == flow);
-        if is_first && self.size < self.limit || self.is_within_share(flow, size) {
-            self.withdraw(flow);
-            return true;
+        let is_open = self.waiting.is_empty() && self.size < self.limit;
+        if !is_open && !self.is_within_share(flow, size) {
+            self.enqueue(flow, size);
+            if self.due() != Some(flow) {
+                return false;
+            }
         }
-        let own = self.flows.entry(flow).or_default();
-        if !own.is_waiting {
-            own.is_waiting = true;
-            self.waiting.push_back(flow);
+        self.withdraw(flow);
+        true
+    }
+
+    fn enqueue(&mut self, flow: F, size: u64) {
+        if !std::mem::replace(&mut self.flows.entry(flow).or_default().is_waiting, true) {
+            let end = self.share_size + size;
+            let position = self.waiting.partition_point(|(other_end, _)| *other_end <= end);
+            self.waiting.insert(position, (end, flow));
         }
-        false
     }
 
     /// The waiting flow whose request would succeed. Those behind it wait until it has made or
     /// withdrawn that request.
     pub fn due(&self) -> Option<F> {
-        self.waiting.front().copied().filter(|_| self.size < self.limit)
+        self.waiting.front().map(|(_, flow)| *flow).filter(|_| self.size < self.limit)
     }
 
     /// Ends a flow's wait, if it waits.
     pub fn withdraw(&mut self, flow: F) {
         if !self.waiting.is_empty() && self.flows.get(&flow).is_some_and(|own| own.is_waiting) {
-            let position = self.waiting.iter().position(|other| *other == flow);
+            let position = self.waiting.iter().position(|(_, other)| *other == flow);
             self.waiting.remove(position.expect("a waiting flow is in the queue"));
             self.update(flow, |own| own.is_waiting = false);
         }
@@ -87,6 +103,7 @@ impl<F: Copy + Ord> Window<F> {
         self.size += size;
         self.peak_size = self.peak_size.max(self.size);
         self.update(flow, |own| own.size += size);
+        self.share_size += size.div_ceil(self.flows.len().max(1) as u64);
     }
 
     /// Frees the bytes of work that is finished or lost.
@@ -217,6 +234,29 @@ mod tests {
         window.withdraw('b');
         assert!(window.request('c', 60) && window.request('a', 60));
         assert!(window.flows.is_empty() && window.waiting.is_empty());
+    }
+
+    #[test]
+    fn occasional_request_beyond_its_share_waits_for_few_of_many_bulk_flows() {
+        let mut window = Window::new(1..=1);
+        window.begin(0, MB);
+        let mut in_flight = (0, MB);
+        let mut passed_count = 0;
+        for turn in 0..1_000 {
+            assert!((0..30).all(|flow| !window.request(flow, MB)));
+            if turn % 37 == 0 {
+                assert!(!window.request(30, MB / 10));
+                passed_count = 0;
+            }
+            window.end(in_flight.0, in_flight.1);
+            let next = window.due().unwrap();
+            let size = if next == 30 { MB / 10 } else { MB };
+            assert!(window.request(next, size));
+            window.begin(next, size);
+            in_flight = (next, size);
+            passed_count += u32::from(window.flows.get(&30).is_some_and(|own| own.is_waiting));
+            assert!(passed_count <= 5, "turn {turn}");
+        }
     }
 
     #[test]

@@ -44,7 +44,7 @@ use produce::answers::Answers;
 pub use produce::answers::{DeleteReply, DeletionError};
 pub use produce::append::{
     Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, AppendSlot, Appended,
-    MemoryShare, PendingAppend, Produced, Verified,
+    DiskShare, MemoryShare, PendingAppend, Produced, Verified,
 };
 use produce::producer_limit::ProducerLimit;
 pub use produce::schedule::{Schedule, ScheduleStatus};
@@ -67,7 +67,7 @@ use synod_log::key::PartitionKey;
 use synod_log::{LazyLog, ProducerState};
 use synod_paxos::{Ballot, InputError, Message, NodeId, Replica, Role, WriteId};
 pub(crate) use view::ChangedTopics;
-pub use view::PartitionView;
+pub use view::{PartitionView, ReplicaSets};
 pub use waiters::Registration;
 
 use crate::messages::PartitionMessage;

@@ -45,6 +45,7 @@ pub struct PartitionView {
     in_sync_count: AtomicUsize,
     /// Followers that lag, while this replica leads.
     lagging: ArcSwap<Vec<NodeId>>,
+    replica_sets: AtomicU64,
     /// This replica is in service and lacks nothing that it may have accepted.
     is_intact: AtomicBool,
     /// How many ranges of offsets cannot be read.
@@ -88,6 +89,7 @@ impl PartitionView {
             leading_round,
             in_sync_count: AtomicUsize::new(0),
             lagging: ArcSwap::new(NONE_LAGGING.clone()),
+            replica_sets: AtomicU64::new(0),
             is_intact: AtomicBool::new(false),
             corrupt_count: AtomicU64::new(0),
             retention_floor: AtomicU64::new(u64::MAX),
@@ -252,6 +254,15 @@ impl PartitionView {
         self.in_sync_count.store(count, Ordering::Relaxed);
     }
 
+    /// The replicas that this one was last assigned to lead.
+    pub fn replica_sets(&self) -> ReplicaSets {
+        ReplicaSets(self.replica_sets.load(Ordering::Relaxed))
+    }
+
+    pub(super) fn set_followers(&self, followers: &[NodeId]) {
+        self.replica_sets.store(ReplicaSets::of(followers).0, Ordering::Relaxed);
+    }
+
     /// The lagging followers. Meaningful only on the leader.
     pub fn lagging(&self) -> arc_swap::Guard<Arc<Vec<NodeId>>> {
         self.lagging.load()
@@ -355,5 +366,30 @@ impl PartitionView {
     pub(super) fn close(&self) {
         self.set_leading_round(None);
         self.waiters.wake_all();
+    }
+}
+
+/// Identifies the sets of followers that some batches wait for. It has one bit for each set, so a
+/// few sets share a bit. Partitions without followers have none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ReplicaSets(u64);
+
+impl ReplicaSets {
+    /// The set of these followers, in any order.
+    pub fn of(followers: &[NodeId]) -> ReplicaSets {
+        // Up to five brokers with consecutive ids give every set its own bit.
+        let sum: u64 = followers
+            .iter()
+            .map(|node| 1 << (node.0 % 60))
+            .fold(0, |sum, bit: u64| (sum + bit) % 61);
+        ReplicaSets(if followers.is_empty() { 0 } else { 1 << sum })
+    }
+
+    pub fn with(self, other: ReplicaSets) -> ReplicaSets {
+        ReplicaSets(self.0 | other.0)
+    }
+
+    pub fn is_empty(self) -> bool {
+        self.0 == 0
     }
 }

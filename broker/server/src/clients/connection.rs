@@ -3,7 +3,7 @@
 use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
-use std::task::{Poll, Waker};
+use std::task::Waker;
 
 use bytes::Bytes;
 use futures_util::future::{FutureExt, LocalBoxFuture};
@@ -18,6 +18,7 @@ use crate::api::transactions::add_offsets_to_txn::are_offsets_missing;
 use crate::api::{self, Answer, ApiError};
 use crate::context::Context;
 use crate::limits::{LOGIN_FRAME_SIZE, PIPELINE_DEPTH, WRITE_BATCH_SIZE};
+use crate::memory::admission::Ticket;
 use crate::net::{
     Dismissed, FrameError, FrameReader, InboundFrame, Segments, SharedSocket, Stream, WriteHalf,
 };
@@ -36,42 +37,23 @@ pub(super) struct Connection<'a> {
     /// The next request, while it waits for earlier ones. Nothing is read meanwhile.
     held: Option<InboundFrame>,
     /// The next request, while it waits for admission. Nothing is read meanwhile either.
-    delayed: Option<Delayed<'a>>,
+    delayed: Option<Box<Delayed>>,
     session: Option<Session>,
 }
 
-/// A produce request, and its connection's place among those that wait for admission.
-struct Delayed<'a> {
+/// A produce request, and its place among those that wait for admission.
+struct Delayed {
     frame: InboundFrame,
-    place: Place<'a>,
-}
-
-/// Given up when it is dropped.
-struct Place<'a>(&'a Context);
-
-impl Place<'_> {
-    fn withdraw(&self) {
-        self.0.broker().admission().withdraw(self.0.number());
-    }
-}
-
-impl Drop for Place<'_> {
-    fn drop(&mut self) {
-        self.withdraw();
-    }
-}
-
-fn poll_admit(context: &Context, frame: &mut InboundFrame, waker: &Waker) -> Poll<()> {
-    let size = frame.body.len() as u64;
-    let permit = context.broker().admission().poll_admit(context.number(), size, waker);
-    permit.map(|permit| frame.share.admitted = Some(permit))
+    ticket: Ticket,
 }
 
 /// Takes the delayed request once it is admitted. Cancel safe.
-async fn admitted(delayed: &mut Option<Delayed<'_>>) -> Option<InboundFrame> {
-    let Delayed { frame, place } = delayed.as_mut()?;
-    poll_fn(|task| poll_admit(place.0, frame, task.waker())).await;
-    delayed.take().map(|delayed| delayed.frame)
+async fn admitted(delayed: &mut Option<Box<Delayed>>) -> Option<InboundFrame> {
+    let ticket = &mut delayed.as_mut()?.ticket;
+    poll_fn(|task| ticket.poll_admit(task.waker())).await;
+    let Delayed { mut frame, ticket } = *delayed.take()?;
+    frame.share.admitted = Some(Box::new(ticket));
+    Some(frame)
 }
 
 impl<'a> Connection<'a> {
@@ -203,11 +185,14 @@ impl<'a> Connection<'a> {
             self.held = Some(frame);
             return Ok(());
         };
-        let needs_admission = api == ApiKey::PRODUCE && frame.share.admitted.is_none();
-        if needs_admission && poll_admit(self.context, &mut frame, Waker::noop()).is_pending() {
-            self.context.broker().metrics().delayed_produces.add(1);
-            self.delayed = Some(Delayed { frame, place: Place(self.context) });
-            return Ok(());
+        if api == ApiKey::PRODUCE && frame.share.admitted.is_none() {
+            let mut ticket = self.context.admission_ticket(frame.body.len() as u64);
+            if ticket.poll_admit(Waker::noop()).is_pending() {
+                self.context.broker().metrics().delayed_produces.add(1);
+                self.delayed = Some(Box::new(Delayed { frame, ticket }));
+                return Ok(());
+            }
+            frame.share.admitted = Some(Box::new(ticket));
         }
         let metrics = &self.context.broker().metrics().connections;
         metrics.received_size.add((LENGTH_SIZE + frame.body.len()) as u64);
@@ -249,9 +234,9 @@ impl<'a> Connection<'a> {
             let written = write.as_mut().poll(task);
             // A client that does not read its responses must not hold up other connections.
             if written.is_pending()
-                && let Some(delayed) = &self.delayed
+                && let Some(delayed) = &mut self.delayed
             {
-                delayed.place.withdraw();
+                delayed.ticket.withdraw();
             }
             written
         })

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
-use super::admission::Permit;
+use super::admission::Ticket;
 use crate::limits::FREE_FRAME_SIZE;
 
 /// Part of the budget that is kept for small requests: an eighth.
@@ -30,8 +30,8 @@ pub struct Budget {
 #[derive(Debug)]
 pub struct BudgetShare {
     _permit: OwnedSemaphorePermit,
-    /// That of a produce request, which is in flight for as long as it holds memory.
-    pub(crate) admitted: Option<Permit>,
+    /// That of a produce request, once it is admitted.
+    pub(crate) admitted: Option<Box<Ticket>>,
 }
 
 impl Budget {

@@ -384,7 +384,10 @@ impl Process {
     /// Passes the produce requests that are admitted to the shard. Returns whether there was any.
     fn admit(&mut self, now: Now) -> Result<bool, PartitionError> {
         let mut has_admitted = false;
-        while let Some(request) = self.produces.poll_admitted() {
+        while let Some(request) = self.produces.poll_admitted(|key| {
+            let view = self.calls.directory().partition(TopicId::of(key), key.partition);
+            view.map(|view| view.replica_sets()).unwrap_or_default()
+        }) {
             self.shard.handle_request(ShardRequest::Append(request), now)?;
             has_admitted = true;
         }

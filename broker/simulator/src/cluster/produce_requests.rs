@@ -4,11 +4,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{self, TryRecvError};
-use std::task::{Poll, Waker};
+use std::task::Waker;
 
 use synod_cluster::reply::Reply;
-use synod_replica::partition::{AppendItem, AppendOutcome, AppendReply, AppendRequest};
-use synod_server::simulation::Admission;
+use synod_log::key::PartitionKey;
+use synod_replica::partition::{
+    AppendItem, AppendOutcome, AppendReply, AppendRequest, ReplicaSets,
+};
+use synod_server::simulation::{Admission, Ticket};
 
 use crate::workloads::request::{Answered, Produce};
 
@@ -19,9 +22,17 @@ const MIN_WINDOW_SIZE: u64 = 16 << 10;
 pub(crate) struct ProduceRequests {
     admission: Arc<Admission>,
     now_ms: Arc<AtomicU64>,
-    /// For each producer, the requests that its connection has not read yet.
-    unread: BTreeMap<usize, VecDeque<Produce>>,
+    /// By producer.
+    connections: BTreeMap<usize, Connection>,
     admitted: Vec<(Produce, mpsc::Receiver<Vec<AppendOutcome>>)>,
+}
+
+#[derive(Debug, Default)]
+struct Connection {
+    unread: VecDeque<Produce>,
+    /// That of the first unread request.
+    ticket: Option<Ticket>,
+    replica_sets: ReplicaSets,
 }
 
 impl ProduceRequests {
@@ -29,32 +40,42 @@ impl ProduceRequests {
         let now_ms = Arc::<AtomicU64>::default();
         let clock = now_ms.clone();
         let admission = Admission::new(MIN_WINDOW_SIZE..=u64::MAX, move || clock.load(Relaxed));
-        ProduceRequests { admission, now_ms, unread: BTreeMap::new(), admitted: Vec::new() }
+        ProduceRequests { admission, now_ms, connections: BTreeMap::new(), admitted: Vec::new() }
     }
 
     pub(crate) fn set_time(&self, now_ms: u64) {
         self.now_ms.store(now_ms, Relaxed);
     }
 
+    pub(crate) fn set_round_trip(&self, round_trip_ms: u64) {
+        self.admission.set_round_trip(round_trip_ms);
+    }
+
     pub(crate) fn receive(&mut self, produce: Produce) {
-        self.unread.entry(produce.producer).or_default().push_back(produce);
+        self.connections.entry(produce.producer).or_default().unread.push_back(produce);
     }
 
     /// The next request that is admitted now.
-    pub(crate) fn poll_admitted(&mut self) -> Option<AppendRequest> {
-        let (produce, permit) = self.unread.iter_mut().find_map(|(producer, requests)| {
-            let size = requests.front()?.batch.size() as u64;
-            match self.admission.poll_admit(*producer as u64, size, Waker::noop()) {
-                Poll::Ready(permit) => Some((requests.pop_front()?, permit)),
-                Poll::Pending => None,
-            }
+    pub(crate) fn poll_admitted(
+        &mut self,
+        replica_sets: impl Fn(PartitionKey) -> ReplicaSets,
+    ) -> Option<AppendRequest> {
+        let connection = self.connections.iter_mut().find_map(|(producer, connection)| {
+            let size = connection.unread.front()?.batch.size() as u64;
+            let new = || self.admission.ticket(*producer as u64, connection.replica_sets, size);
+            let admitted = connection.ticket.get_or_insert_with(new).poll_admit(Waker::noop());
+            admitted.is_ready().then_some(connection)
         })?;
+        let produce = connection.unread.pop_front()?;
+        connection.replica_sets = connection.replica_sets.with(replica_sets(produce.key));
+        let (unsynced, undecided) = connection.ticket.take()?.begin(connection.replica_sets);
+        let item = AppendItem::new(produce.key, produce.batch.clone());
         let (reply, answer) = Reply::channel();
         let request = AppendRequest {
-            items: vec![AppendItem::new(produce.key, produce.batch.clone())],
+            items: vec![AppendItem { disk_share: Some(unsynced), ..item }],
             acks: produce.acks,
             reply: AppendReply::Outcomes(reply),
-            share: Arc::new((produce.share.clone(), permit)),
+            share: Arc::new((produce.share.clone(), undecided)),
         };
         self.admitted.push((produce, answer));
         Some(request)
@@ -76,6 +97,7 @@ impl ProduceRequests {
     }
 
     pub(crate) fn unanswered(&self) -> impl Iterator<Item = &Produce> {
-        self.admitted.iter().map(|(produce, _)| produce).chain(self.unread.values().flatten())
+        let unread = self.connections.values().flat_map(|connection| &connection.unread);
+        self.admitted.iter().map(|(produce, _)| produce).chain(unread)
     }
 }

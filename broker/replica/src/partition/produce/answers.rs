@@ -1,10 +1,11 @@
 //! Produce and DeleteRecords requests that wait for their required durability.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use synod_cluster::reply::Reply;
 
-use crate::partition::{AppendError, AppendSlot, Appended, MemoryShare};
+use crate::partition::{AppendError, AppendSlot, Appended, DiskShare, MemoryShare};
 
 /// Maximum number of pending DeleteRecords requests per partition.
 const WAITING_DELETIONS: usize = 1024;
@@ -44,6 +45,8 @@ pub(crate) struct Answers {
     unsynced: VecDeque<Waiting>,
     /// The ends of the batches that are not yet both decided and synced here, and their requests.
     unfinished: VecDeque<(u64, MemoryShare)>,
+    /// The same for those that are not yet synced here.
+    disk_shares: VecDeque<(u64, Arc<dyn DiskShare>)>,
     deletions: Vec<Deletion>,
     /// Ticks that the replica has spent without leading since the latest batch was queued.
     pub(crate) leaderless_ticks: u32,
@@ -59,6 +62,10 @@ impl Answers {
             Awaited::LeaderSync => self.unsynced.push_back(waiting),
             Awaited::Nothing => waiting.slot.fill(Ok(waiting.appended)),
         }
+    }
+
+    pub(crate) fn hold_until_synced(&mut self, end: u64, share: Arc<dyn DiskShare>) {
+        self.disk_shares.push_back((end, share));
     }
 
     /// Queues a request to delete the records before `end`.
@@ -78,6 +85,7 @@ impl Answers {
     /// Releases the request memory of the batches that wait for the decision.
     pub(crate) fn release_shares(&mut self) {
         self.unfinished.clear();
+        self.disk_shares.clear();
         self.undecided.iter().for_each(|waiting| waiting.slot.release_share());
     }
 
@@ -108,6 +116,9 @@ impl Answers {
 
     /// Acknowledges the batches that wait for the leader's sync and end at or before `synced_end`.
     pub(crate) fn synced(&mut self, synced_end: u64) {
+        while self.disk_shares.front().is_some_and(|(end, _)| *end <= synced_end) {
+            self.disk_shares.pop_front();
+        }
         answer(&mut self.unsynced, synced_end, Ok);
     }
 
@@ -140,6 +151,7 @@ impl Answers {
             waiting.slot.fill(Err(AppendError::Unknown));
         }
         self.unfinished.clear();
+        self.disk_shares.clear();
         self.give_up_deletions();
     }
 
@@ -153,6 +165,7 @@ impl Answers {
     /// Fails the batches beyond a truncation at `end`. Other batches will take their offsets.
     pub(crate) fn truncated(&mut self, end: u64) {
         self.unfinished.retain(|(batch_end, _)| *batch_end <= end);
+        self.disk_shares.retain(|(batch_end, _)| *batch_end <= end);
         for queue in [&mut self.undecided, &mut self.unsynced] {
             for waiting in std::mem::take(queue) {
                 match waiting.end <= end {
@@ -168,6 +181,7 @@ impl Answers {
         self.undecided.is_empty()
             && self.unsynced.is_empty()
             && self.unfinished.is_empty()
+            && self.disk_shares.is_empty()
             && self.deletions.is_empty()
     }
 }

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::cell::RefCell;
+use std::fmt::Debug;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Waker;
@@ -38,6 +39,13 @@ pub struct AppendRequest {
 /// on the leader. That limits producers to the speed of the disks, whatever their `acks`.
 pub type MemoryShare = Arc<dyn Any + Send + Sync>;
 
+/// A request's part of what the leader's disk may have in flight. It is held until the request's
+/// batches are synced there, however long the followers take.
+pub trait DiskShare: Debug + Send + Sync {
+    /// A batch is in the log. Rejected and repeated ones say nothing about the speed of disks.
+    fn note_written(&self, size: u64);
+}
+
 /// Destination for the outcomes of a request's batches.
 #[derive(Debug)]
 pub enum AppendReply {
@@ -62,6 +70,8 @@ pub struct AppendItem {
     pub connection: u64,
     /// For a batch of a mirror or a backup, which keeps its offsets: the round that fetched it.
     pub mirrored_in: Option<u32>,
+    /// For a batch of a Produce request.
+    pub disk_share: Option<Arc<dyn DiskShare>>,
 }
 
 impl AppendItem {
@@ -75,6 +85,7 @@ impl AppendItem {
             claim: None,
             connection: 0,
             mirrored_in: None,
+            disk_share: None,
         }
     }
 }

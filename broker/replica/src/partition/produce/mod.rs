@@ -159,6 +159,10 @@ impl Partition {
             self.view.rejections().handle_appended(&header);
             let metrics = self.view.metrics();
             self.view.note_received(header.size() as u64);
+            if let Some(share) = item.disk_share {
+                share.note_written(header.size() as u64);
+                self.answers.hold_until_synced(end, share);
+            }
             metrics.received_records.add(header.record_count().unsigned_abs().into());
             Stored { base_offset, end, log_append_time }
         }))

@@ -120,9 +120,9 @@ impl Partition {
         // The follower's own clients yield to a longer target. Otherwise every broker of an
         // overloaded cluster would lag behind the others.
         let is_new = last.end > self.replica.decided_end();
-        let target_ms = if is_new { 2 * TARGET_MS } else { TARGET_MS };
+        let slack_ms = if is_new { TARGET_MS } else { 0 };
         let size = message.batches().iter().map(|batch| u64::from(batch.size)).sum();
-        let in_flight = effects.windows.begin(to, self.key, size, target_ms);
+        let in_flight = effects.windows.begin(to, self.key, size, slack_ms);
         self.transit.feeds.of(to).messages.push_back((last.end, in_flight));
     }
 

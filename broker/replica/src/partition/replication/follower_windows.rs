@@ -12,13 +12,18 @@ use synod_cluster::limits::{CHECK_QUORUM_TICKS, MIN_WINDOW_SIZE, REPLICA_MESSAGE
 use synod_log::key::PartitionKey;
 use synod_paxos::{NodeId, ReplicaConfig};
 
-use crate::device::Window;
+use crate::device::{Baseline, Began, Window, target_ms};
 
 /// A missing response is held against a broker for this long after its leader has been replaced, so
 /// that the shard's other leaders reach the same conclusion.
 const OVERDUE_TICKS: u32 = 2 * CHECK_QUORUM_TICKS;
 
-type Shared = Rc<RefCell<Window<PartitionKey>>>;
+/// The way to one broker's disk.
+#[derive(Debug)]
+struct Path {
+    window: Window<PartitionKey>,
+    baseline: Baseline,
+}
 
 #[derive(Debug)]
 pub(crate) struct FollowerWindows {
@@ -30,7 +35,7 @@ pub(crate) struct FollowerWindows {
 
 #[derive(Debug)]
 struct Peer {
-    window: Shared,
+    path: Rc<RefCell<Path>>,
     /// Replica ticks since any of its replicas responded to a leader of this shard.
     silent_ticks: u32,
     /// Counts down from the last tick in which some leader had waited too long for a response.
@@ -42,11 +47,11 @@ struct Peer {
 /// A message of batches, which takes a part of its window until it is dropped.
 #[derive(Debug)]
 pub(crate) struct InFlight {
-    window: Shared,
+    path: Rc<RefCell<Path>>,
     key: PartitionKey,
     size: u64,
-    sent_ms: u64,
-    target_ms: u64,
+    began: Began,
+    slack_ms: u64,
 }
 
 impl Default for FollowerWindows {
@@ -74,32 +79,34 @@ impl FollowerWindows {
         key: PartitionKey,
         backlog_size: u64,
     ) -> Option<u64> {
-        let mut window = self.peer(to).window.borrow_mut();
+        let window = &mut self.peer(to).path.borrow_mut().window;
         // The follower syncs one half while the other is on its way.
         let max_size = window.limit().div_ceil(2);
         window.request(key, backlog_size.min(max_size)).then_some(max_size)
     }
 
+    /// The message may take `slack_ms` longer than the target.
     pub(super) fn begin(
         &mut self,
         to: NodeId,
         key: PartitionKey,
         size: u64,
-        target_ms: u64,
+        slack_ms: u64,
     ) -> InFlight {
-        let window = self.peer(to).window.clone();
-        window.borrow_mut().begin(key, size);
-        InFlight { window, key, size, sent_ms: self.now_ms, target_ms }
+        let path = self.peer(to).path.clone();
+        path.borrow_mut().window.begin(key, size);
+        let began = path.borrow_mut().baseline.begin(self.now_ms);
+        InFlight { path, key, size, began, slack_ms }
     }
 
     /// A waiting leader whose turn has come.
     pub(crate) fn due(&self) -> Option<(NodeId, PartitionKey)> {
-        self.peers.iter().find_map(|(node, peer)| Some((*node, peer.window.borrow().due()?)))
+        self.peers.iter().find_map(|(node, peer)| Some((*node, peer.path.borrow().window.due()?)))
     }
 
     /// Passes over a leader that has not used its turn.
     pub(crate) fn skip_if_due(&mut self, to: NodeId, key: PartitionKey) {
-        let mut window = self.peer(to).window.borrow_mut();
+        let window = &mut self.peer(to).path.borrow_mut().window;
         if window.due() == Some(key) {
             window.withdraw(key);
         }
@@ -142,7 +149,10 @@ impl FollowerWindows {
 
     fn peer(&mut self, node: NodeId) -> &mut Peer {
         self.peers.entry(node).or_insert_with(|| Peer {
-            window: Rc::new(RefCell::new(Window::new(self.bounds.clone()))),
+            path: Rc::new(RefCell::new(Path {
+                window: Window::new(self.bounds.clone()),
+                baseline: Baseline::default(),
+            })),
             silent_ticks: 0,
             overdue_ticks_left: 0,
             transfer_ticks_left: 0,
@@ -153,14 +163,18 @@ impl FollowerWindows {
 impl InFlight {
     /// The follower has synced the batches.
     pub(super) fn finish(self, now_ms: u64) {
-        let took_ms = now_ms.saturating_sub(self.sent_ms);
-        self.window.borrow_mut().adapt(self.size, took_ms, self.target_ms);
+        let Path { window, baseline } = &mut *self.path.borrow_mut();
+        baseline.finish(self.began, now_ms);
+        let target_ms = target_ms(baseline.ms()) + self.slack_ms;
+        window.adapt(self.size, self.began.elapsed_ms(now_ms), target_ms);
     }
 }
 
 impl Drop for InFlight {
     fn drop(&mut self) {
-        self.window.borrow_mut().end(self.key, self.size);
+        let Path { window, baseline } = &mut *self.path.borrow_mut();
+        window.end(self.key, self.size);
+        baseline.end();
     }
 }
 

@@ -55,6 +55,7 @@ impl Partition {
                 }
             }
         }
+        self.view.set_followers(&assignment.peers);
         self.leader_assignment = Some(assignment);
         if let Some(resignation) = self.resignation() {
             effects.resignations.push(resignation);

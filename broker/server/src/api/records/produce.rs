@@ -18,7 +18,8 @@ use synod_log::batch::{Batch, BatchHeader};
 use synod_log::producers::is_scheduler;
 use synod_replica::partition::validate::{Effort, Refusal, check_jobs, parse, validate};
 use synod_replica::partition::{
-    Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, PartitionView,
+    Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, DiskShare,
+    MemoryShare, PartitionView, ReplicaSets,
 };
 use synod_replica::shard::{PARTITIONS_PER_SHARD, ShardRequest};
 use synod_wire::batch::RecordIter;
@@ -68,13 +69,18 @@ pub(crate) const MIN_TIMEOUT: Duration = Duration::from_secs(1);
 struct Dispatch {
     items: Vec<AppendItem>,
     places: Vec<Place>,
+    replica_sets: ReplicaSets,
 }
 
 impl Dispatch {
     /// Preallocates for the number of a topic's batches that usually go to one shard.
     fn for_batches(count: usize) -> Dispatch {
         let capacity = count.min(PARTITIONS_PER_SHARD);
-        Dispatch { items: Vec::with_capacity(capacity), places: Vec::with_capacity(capacity) }
+        Dispatch {
+            items: Vec::with_capacity(capacity),
+            places: Vec::with_capacity(capacity),
+            replica_sets: ReplicaSets::default(),
+        }
     }
 }
 
@@ -120,9 +126,9 @@ pub(crate) async fn start(
     let Some(acks) = acks else {
         return Ok(std::future::ready(call.answer::<ProduceRequest>(response)).boxed_local());
     };
-    let share = Arc::new(share);
+    let share = put_in_flight(&call, share, &mut dispatches);
     let mut due = Vec::with_capacity(dispatches.len());
-    for (shard, Dispatch { items, places }) in dispatches {
+    for (shard, Dispatch { items, places, .. }) in dispatches {
         let reply = if acks == Acks::None {
             AppendReply::Refusals(call.context.hang_up().clone().into())
         } else {
@@ -161,6 +167,23 @@ pub(crate) async fn start(
     .boxed_local())
 }
 
+/// Gives the batches their request's part of the disk's window. Returns what it holds until they
+/// are decided too.
+fn put_in_flight(
+    call: &Call,
+    mut share: BudgetShare,
+    dispatches: &mut BTreeMap<usize, Dispatch>,
+) -> MemoryShare {
+    let Some(ticket) = share.admitted.take() else { return Arc::new(share) };
+    let sets = dispatches.values().map(|dispatch| dispatch.replica_sets);
+    let sets = call.context.add_replica_sets(sets.fold(ReplicaSets::default(), ReplicaSets::with));
+    let (unsynced, undecided) = ticket.begin(sets);
+    for item in dispatches.values_mut().flat_map(|dispatch| &mut dispatch.items) {
+        item.disk_share = Some(unsynced.clone() as Arc<dyn DiskShare>);
+    }
+    Arc::new((share, undecided))
+}
+
 /// Validates every batch. Returns the response with the errors filled in, and the valid batches
 /// grouped by shard.
 async fn prepare(
@@ -197,6 +220,7 @@ async fn prepare(
                         .entry(view.shard())
                         .or_insert_with(|| Dispatch::for_batches(count));
                     dispatch.items.push(item);
+                    dispatch.replica_sets = dispatch.replica_sets.with(view.replica_sets());
                     let log_start_offset = wire_offset(view.start());
                     dispatch.places.push(Place {
                         topic: topic_place,

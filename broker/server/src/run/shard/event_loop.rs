@@ -243,7 +243,9 @@ impl EventLoop {
             let status = *self.broker.watchdog().status();
             clock::set_peers(control.peer_clocks());
             control.handle_status(BrokerStatus { wall_ms: unix_time_ms(), ..status });
-            control.handle_round_trip(self.contacts.longest_round_trip_ms());
+            let round_trip_ms = self.contacts.longest_round_trip_ms();
+            control.handle_round_trip(round_trip_ms);
+            self.broker.admission().set_round_trip(round_trip_ms);
         }
         let last_tick = std::mem::replace(&mut self.last_tick, Instant::now());
         self.contacts.for_transfers_since(last_tick, |node| self.shard.handle_transfer(node));
