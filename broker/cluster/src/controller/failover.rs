@@ -95,8 +95,8 @@ pub fn failover(
     records
 }
 
-/// Whether a leader gets no responses only because too many disks are full or stalled. No other
-/// leader would get any, and this one can still serve reads.
+/// Whether a leader gets no responses only because too many disks were full or stalled. No other
+/// leader would have got any, and this one can still serve reads.
 fn is_caused_by_disks(
     resigned: &Resigned,
     connectivity: &Connectivity,
@@ -104,9 +104,7 @@ fn is_caused_by_disks(
 ) -> bool {
     let PartitionImage { leader, replicas, .. } = partition;
     let can_write = |broker: &&BrokerId| {
-        let status = connectivity.status(**broker);
-        connectivity.is_linked(*leader, **broker)
-            && !status.is_some_and(|it| it.is_full || it.is_stalled)
+        connectivity.is_linked(*leader, **broker) && !connectivity.had_disk_fault(**broker)
     };
     resigned.reason == ResignReason::QuorumLost
         && connectivity.reaches_majority(*leader, replicas)

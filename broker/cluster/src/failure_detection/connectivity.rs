@@ -25,6 +25,10 @@ const START_TIMEOUTS: u64 = 6;
 /// all brokers share does not begin and end in the same moment for each.
 const WITHDRAWAL_TIMEOUTS: u64 = 2;
 
+/// A stalled or full disk explains missing responses for this many timeouts after it has recovered.
+/// Leaders need some time to notice that, and their resignations to expire.
+const RECOVERY_TIMEOUTS: u64 = 10;
+
 /// What a broker's heartbeat tells about itself and others.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
@@ -76,6 +80,8 @@ pub struct Connectivity {
     own_status: Option<BrokerStatus>,
     /// For how many ticks this broker has been stalled while a majority of the voters could write.
     stalled_alone_ticks: u64,
+    /// The last tick at which each broker reported a stalled or full disk.
+    disk_fault_ticks: BTreeMap<BrokerId, u64>,
 }
 
 impl Connectivity {
@@ -93,6 +99,7 @@ impl Connectivity {
             membership: Arc::default(),
             own_status: None,
             stalled_alone_ticks: 0,
+            disk_fault_ticks: BTreeMap::new(),
         }
     }
 
@@ -168,6 +175,9 @@ impl Connectivity {
 
     /// Takes this broker's own status, or the one in the heartbeat that was just handled.
     pub fn handle_status(&mut self, broker: BrokerId, status: BrokerStatus) {
+        if status.is_stalled || status.is_full {
+            self.disk_fault_ticks.insert(broker, self.tick);
+        }
         if broker == self.me {
             self.own_status = Some(status);
         } else if let Some(heard) = self.heard.get_mut(&broker) {
@@ -188,6 +198,13 @@ impl Connectivity {
     #[must_use]
     pub fn is_full(&self, broker: BrokerId) -> bool {
         self.status(broker).is_some_and(|it| it.is_full)
+    }
+
+    /// Whether a broker reports a stalled or full disk, or did so a moment ago.
+    #[must_use]
+    pub fn had_disk_fault(&self, broker: BrokerId) -> bool {
+        let last = self.disk_fault_ticks.get(&broker);
+        last.is_some_and(|tick| self.tick - tick < RECOVERY_TIMEOUTS * self.timeout_ticks)
     }
 
     /// Whether the cluster is better off without this broker, because its disk is stalled. Its

@@ -172,7 +172,8 @@ impl Supervisor {
 }
 
 /// Finds the leaders that `records` replace although their heartbeats have reached a majority all
-/// the time. A new link does not count: the leader may have resigned before it came up.
+/// the time. A new link does not count: the leader may have resigned before it came up. Neither
+/// is a leader blamed if any follower was down or could not write.
 fn note_replication_failures(
     pacing: &mut Pacing,
     resignations: &Resignations,
@@ -185,6 +186,9 @@ fn note_replication_failures(
             && let Some(resigned) = resignations.get(&topic.partition(*partition))
             && resigned.reason == ResignReason::QuorumLost
             && connectivity.is_calm(resigned.broker, replicas)
+            && replicas.iter().all(|it| {
+                connectivity.is_linked(resigned.broker, *it) && !connectivity.had_disk_fault(*it)
+            })
             && let Some(broker) = image.broker(resigned.broker)
             && !pacing.is_on_probation(broker.id, broker.incarnation)
         {

@@ -11,6 +11,7 @@ use crate::controller::{
 };
 use crate::failure_detection::connectivity::{Connectivity, Report, Sighting};
 use crate::failure_detection::link_history::CALM_TICKS;
+use crate::failure_detection::status::BrokerStatus;
 use crate::metadata::Membership;
 
 /// A cluster, the links between its brokers, and what its controller does about them.
@@ -465,6 +466,23 @@ fn a_resignation_moves_leadership_according_to_its_reason() {
         assert_eq!(net.pass(1).len(), 1, "{reason:?}");
         assert_eq!((net.leader() == 2, net.round()), (stays, round), "{reason:?}");
         assert!(net.pass(1000).is_empty(), "an old resignation has no effect");
+    }
+}
+
+#[test]
+fn leader_that_lost_its_quorum_stays_if_its_only_follower_had_a_stalled_disk() {
+    for (was_stalled, leader) in [(true, 2), (false, 1)] {
+        let mut net = Net::of(3).with_partition(&[2, 3, 1]);
+        net.kill(3);
+        net.pass(60);
+        for is_stalled in [was_stalled, false] {
+            let status = BrokerStatus { is_stalled, ..BrokerStatus::default() };
+            net.connectivity.handle_status(BrokerId(1), status);
+            net.pass(20);
+        }
+        net.resign(ResignReason::QuorumLost);
+        net.pass(40);
+        assert_eq!(net.leader(), leader, "stalled: {was_stalled}");
     }
 }
 
