@@ -14,8 +14,9 @@ use super::request::{
     Admit, AdvanceReplicas, AlterConfigs, AlterSecurity, BeginControl, ChangeReplicas,
     CompactionReport, CreatePartitions, CreateTopics, CreatedTopic, DeletedTopic, ElectLeaders,
     ElectionOutcome, Operate, Outcomes, ProducerIdBlock, RegisterBroker, Resign, ReturnLeadership,
-    ShutDown, TopicRef,
+    ShutDown, SlowLeader, TopicRef,
 };
+use super::slow_leaders;
 use super::{ControllerContext, undelete};
 use crate::failure_detection::connectivity::Connectivity;
 use crate::metadata::error::AdminError;
@@ -78,6 +79,8 @@ pub enum Ask {
     NoteTraffic(Vec<(TopicId, u32, u64)>),
     /// To create, change, delete or restore a queue.
     Queue(QueueRequest),
+    /// To move leaderships off a broker that is much slower than its followers.
+    ReportSlow(SlowLeader),
 }
 
 /// What the controller answers to an [`Ask`].
@@ -151,6 +154,7 @@ impl Ask {
             Self::ReturnLeadership(it) => {
                 with(super::return_leadership(image, it, connectivity), Answer::Done)
             }
+            Self::ReportSlow(it) => all_or_none(Ok(slow_leaders::relieve(image, it, connectivity))),
             Self::ShutDown(it) => with(super::shut_down(image, it, connectivity), Answer::Done),
             Self::AlterSecurity(it) => {
                 with(super::alter_security(image, it, context), Answer::Security)
@@ -178,6 +182,7 @@ impl Ask {
             Self::RegisterBroker(_)
             | Self::Resign(_)
             | Self::ReturnLeadership(_)
+            | Self::ReportSlow(_)
             | Self::ShutDown(_)
             | Self::Compact(_)
             | Self::ChangeReplicas(_)
@@ -214,6 +219,7 @@ impl Ask {
             Self::AllocateProducerIds(asker, _) => *asker == broker,
             Self::Resign(it) => it.broker == broker,
             Self::ReturnLeadership(it) => it.broker == broker,
+            Self::ReportSlow(it) => it.broker == broker,
             Self::ShutDown(it) => it.broker == broker,
             Self::Compact(it) => it.broker == broker,
             Self::AdvanceReplicas(it) => it.broker == broker,

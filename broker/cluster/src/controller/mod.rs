@@ -34,6 +34,7 @@ mod replicas;
 pub mod request;
 mod schedules;
 mod security;
+pub mod slow_leaders;
 pub mod undelete;
 mod upgrade;
 mod voters;

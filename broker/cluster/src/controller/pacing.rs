@@ -5,6 +5,7 @@
 //! while. The state is in memory only: a new controller starts without it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use synod_log::key::PartitionKey;
 
@@ -19,6 +20,13 @@ const LONGEST_WAIT_TICKS: u64 = 600;
 /// For how long a broker that could not replicate gets no leaderships back: 5 minutes. Only leading
 /// shows whether it has recovered, and each failed attempt stops its partitions for seconds.
 const PROBATION_TICKS: u64 = 6_000;
+
+/// Leaderships move after reports of slowness for this long: 3.5 s. One slow sync or one large
+/// batch causes fewer.
+const SLOW_TICKS: u64 = 70;
+
+/// Such reports come once a second, so their series has ended after 1.75 s without one.
+const SLOW_GAP_TICKS: u64 = 35;
 
 /// Peace of this many waits takes one event back.
 const PEACE_WAITS: u64 = 4;
@@ -75,6 +83,8 @@ pub struct Pacing {
     unfit: BTreeMap<(PartitionKey, BrokerId), u64>,
     /// Incarnations that could not replicate although they were linked, and the tick of that.
     on_probation: BTreeMap<BrokerId, (IncarnationId, u64)>,
+    /// The ticks of the first and the last report in each broker's latest series.
+    slow: BTreeMap<BrokerId, RangeInclusive<u64>>,
     /// Lives that said they are ending.
     leaving: BTreeSet<(BrokerId, IncarnationId)>,
 }
@@ -107,7 +117,21 @@ impl Pacing {
         self.unfit.get(&(partition, broker)).is_some_and(|until_tick| *until_tick > self.tick)
     }
 
-    /// A leader has lost its quorum although its heartbeats reach a majority.
+    /// A broker reports that it leads too slowly. Returns whether it has for long enough.
+    pub fn note_slow(&mut self, broker: BrokerId) -> bool {
+        let series = self.slow.get(&broker).filter(|_| self.is_slow(broker));
+        let first = series.map_or(self.tick, |ticks| *ticks.start());
+        self.slow.insert(broker, first..=self.tick);
+        self.tick - first >= SLOW_TICKS
+    }
+
+    /// Whether a broker has just reported that.
+    #[must_use]
+    pub fn is_slow(&self, broker: BrokerId) -> bool {
+        self.slow.get(&broker).is_some_and(|ticks| self.tick - ticks.end() < SLOW_GAP_TICKS)
+    }
+
+    /// A leader is too slow, or has lost its quorum although its heartbeats reach a majority.
     pub fn note_replication_failure(&mut self, broker: BrokerId, incarnation: IncarnationId) {
         self.on_probation.insert(broker, (incarnation, self.tick));
     }

@@ -243,6 +243,15 @@ pub struct ReturnLeadership {
     pub partitions: Vec<LedPartition>,
 }
 
+/// A leader reports, about once a second, that its disk or its links hold up partitions.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SlowLeader {
+    /// The leader.
+    pub broker: BrokerId,
+    /// The partitions.
+    pub partitions: Vec<LedPartition>,
+}
+
 /// Has partitions come to other replicas; each succeeds or fails by itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeReplicas {

@@ -101,7 +101,7 @@ impl MetadataService {
     }
 
     fn submit(&mut self, mut ask: Ask, origin: Origin) {
-        self.supervisor.prepare(&mut ask, self.log.state());
+        self.supervisor.prepare(&mut ask, self.log.state(), &self.connectivity);
         let request = ControllerRequest { ask, reply: self.released.reply(origin) };
         request.submit(&mut self.log, &self.context, &self.connectivity);
     }

@@ -5,10 +5,11 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
 use synod_cluster::controller::pacing::Pacing;
-use synod_cluster::controller::request::{Resign, ResignReason, Resigned};
+use synod_cluster::controller::request::{Resign, ResignReason, Resigned, SlowLeader};
 use synod_cluster::controller::undelete::Purger;
 use synod_cluster::controller::{
     Ask, Census, ControllerContext, Resignations, drop_outdated, failover, should_yield,
+    slow_leaders,
 };
 use synod_cluster::failure_detection::connectivity::Connectivity;
 use synod_cluster::metadata::{MetadataImage, MetadataRecord, TopicId};
@@ -75,7 +76,12 @@ impl Supervisor {
     }
 
     /// Looks at a request before it is carried out: some are for the supervisor.
-    pub(super) fn prepare(&mut self, ask: &mut Ask, image: &MetadataImage) {
+    pub(super) fn prepare(
+        &mut self,
+        ask: &mut Ask,
+        image: &MetadataImage,
+        connectivity: &Connectivity,
+    ) {
         match ask {
             Ask::Resign(resign) => self.note_resignations(resign, image),
             // What moved lately is left where it is.
@@ -86,11 +92,30 @@ impl Supervisor {
                     && !preferred
                         .is_some_and(|it| self.pacing.is_on_probation(it.id, it.incarnation))
             }),
+            Ask::ReportSlow(report) => self.judge_slow(report, image, connectivity),
             Ask::NoteSizes(sizes) => self.rebalancer.handle_sizes(sizes),
             Ask::NoteTraffic(sizes) => self.rebalancer.traffic.note(sizes),
             Ask::Operate(it) => it.survey = self.rebalancer.survey(),
             Ask::ShutDown(it) => self.pacing.note_leaving(it.broker, it.incarnation),
             _ => {}
+        }
+    }
+
+    fn judge_slow(
+        &mut self,
+        report: &mut SlowLeader,
+        image: &MetadataImage,
+        connectivity: &Connectivity,
+    ) {
+        slow_leaders::select(image, report, connectivity, &mut self.pacing);
+        let Some(broker) = image.broker(report.broker) else { return };
+        if !report.partitions.is_empty() {
+            tracing::warn!(
+                broker = %broker.id, partitions = report.partitions.len(),
+                "a leader is much slower than its followers; moving these leaderships for five \
+                 minutes; check its disk and its links"
+            );
+            self.pacing.note_replication_failure(broker.id, broker.incarnation);
         }
     }
 

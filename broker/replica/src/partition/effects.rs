@@ -8,6 +8,7 @@ use synod_log::journal::JournalRecord;
 use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 
+use super::replication::speed::DiskSpeed;
 use super::{ChangeJob, FollowerWindows, ReadJob};
 use crate::messages::PartitionMessage;
 
@@ -16,6 +17,8 @@ use crate::messages::PartitionMessage;
 pub struct Effects {
     /// Limits the batches in `messages`. It lasts from turn to turn.
     pub(crate) windows: FollowerWindows,
+    /// It lasts too.
+    pub(crate) disk_speed: DiskSpeed,
     /// To be made durable in the journal, in this order.
     pub journal: Vec<JournalRecord>,
     /// Durability marks that no response waits for.

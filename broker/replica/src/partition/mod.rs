@@ -391,6 +391,7 @@ impl Partition {
             self.release(write, effects);
         }
         self.publish_role();
+        self.continue_timing(effects);
         self.answer_clients();
         self.poll_jobs(effects);
         self.check();

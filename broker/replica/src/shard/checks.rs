@@ -114,7 +114,10 @@ impl Shard {
                     cost += self.partitions.active_keys().len() / SCANNED_PER_STEP;
                     match scan {
                         Scan::Compact => self.compact(now)?,
-                        Scan::Nominate => self.nominate(),
+                        Scan::Nominate => {
+                            self.nominate();
+                            self.report_slow_leaders();
+                        }
                         Scan::TellSizes => {
                             self.tell_sizes(now);
                             self.report_traffic(now);

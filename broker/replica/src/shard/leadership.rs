@@ -1,5 +1,5 @@
 //! A shard's leadership requests to the controller: resigning, returning leadership to the
-//! preferred leader, and advancing reassignments.
+//! preferred leader, reporting that it leads too slowly, and advancing reassignments.
 //!
 //! Each request describes the *current* state and is repeated while that state lasts. So at most
 //! one of each kind is in flight, and a lost one need not be remembered.
@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use synod_cluster::controller::request::{
-    AdvanceReplicas, LedPartition, Resign, ResignReason, ReturnLeadership,
+    AdvanceReplicas, LedPartition, Resign, ResignReason, ReturnLeadership, SlowLeader,
 };
 use synod_cluster::controller::{Ask, ControllerRequest};
 use synod_cluster::limits::{LEADERSHIP_REQUEST_PARTITIONS, NOMINATION_TICKS, RESIGN_INTERVAL};
 use synod_cluster::metadata::{
-    BrokerId, MetadataImage, PartitionImage, ReplicaChange, TopicId, named_all,
+    BrokerId, DEFAULTS_LEVEL, MetadataImage, PartitionImage, ReplicaChange, TopicId, named_all,
 };
 use synod_cluster::reply::Reply;
 use synod_cluster::state_log::Now;
@@ -29,6 +29,7 @@ pub(super) struct LeadershipRequests {
     resigning: InFlight,
     nominating: InFlight,
     advancing: InFlight,
+    reporting_slow: InFlight,
     /// Earliest time for the next resignation request.
     resign_again_ms: u64,
     /// For each partition, the last round whose resignation was logged.
@@ -125,6 +126,30 @@ impl Shard {
         if !partitions.is_empty() {
             let ask = Ask::ReturnLeadership(ReturnLeadership { broker: me, partitions });
             self.outputs.requests.push(self.leadership.nominating.request(ask));
+        }
+    }
+
+    /// Reports the partitions in use that wait for this broker's disk or links.
+    pub(super) fn report_slow_leaders(&mut self) {
+        let has_slow_disk = self.effects.disk_speed.end_period();
+        let is_understood = self.reconciler.image().has_level(DEFAULTS_LEVEL);
+        if !is_understood || !self.leadership.reporting_slow.is_free() {
+            return;
+        }
+        let slow = self.partitions.active().filter_map(|partition| {
+            let round = partition.view().leading_round()?;
+            let key = partition.key();
+            let is_slow = has_slow_disk || partition.has_slow_links(&self.effects);
+            is_slow.then_some(LedPartition {
+                topic: TopicId::of(key),
+                partition: key.partition,
+                round,
+            })
+        });
+        let partitions = Vec::from_iter(slow.take(LEADERSHIP_REQUEST_PARTITIONS));
+        if !partitions.is_empty() {
+            let ask = Ask::ReportSlow(SlowLeader { broker: self.place.broker, partitions });
+            self.outputs.requests.push(self.leadership.reporting_slow.request(ask));
         }
     }
 

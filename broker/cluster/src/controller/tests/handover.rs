@@ -3,8 +3,9 @@
 use super::{failover::Net, *};
 use crate::controller::{
     elect_leaders,
-    request::{ElectLeaders, LedPartition, ReturnLeadership, ShutDown},
-    return_leadership, shut_down,
+    pacing::Pacing,
+    request::{ElectLeaders, LedPartition, ReturnLeadership, ShutDown, SlowLeader},
+    return_leadership, shut_down, slow_leaders,
 };
 use crate::failure_detection::link_history::CALM_TICKS;
 use crate::metadata::AdminErrorKind as Kind;
@@ -210,4 +211,36 @@ fn preferred_replica_in_maintenance_is_not_elected() {
     let mut net = moved();
     net.cluster.take(vec![flag(ConfigScope::Broker(BrokerId(2)), MAINTENANCE, true)]);
     assert_eq!(elect(&mut net, true, None), [Some(Kind::PreferredLeaderNotAvailable)]);
+}
+
+/// The second at which broker 2 loses its partition, if these brokers report once a second.
+fn second_of_relief(mut net: Net, reporters: impl Fn(u32) -> &'static [u32]) -> Option<u32> {
+    let mut pacing = Pacing::default();
+    let topic = net.cluster.image.topic("t").unwrap().id;
+    (0..20).find(|second| {
+        for broker in reporters(*second) {
+            let partitions = vec![LedPartition { topic, partition: 0, round: 1 }];
+            let mut report = SlowLeader { broker: BrokerId(*broker), partitions };
+            let image = &net.cluster.image;
+            slow_leaders::select(image, &mut report, &net.connectivity, &mut pacing);
+            let records = slow_leaders::relieve(image, &report, &net.connectivity);
+            net.cluster.take(records);
+        }
+        (0..20).for_each(|_| pacing.handle_tick());
+        net.leader() != 2
+    })
+}
+
+#[test]
+fn slow_leader_is_relieved_only_if_that_lasts_and_a_majority_is_well_without_it() {
+    let net = |replicas| Net::of(3).with_partition(replicas);
+    assert_eq!(second_of_relief(net(&[2, 3, 1]), |_| &[2]), Some(4));
+    let now_and_then = |second| if second % 4 < 3 { &[2][..] } else { &[] };
+    assert_eq!(second_of_relief(net(&[2, 3, 1]), now_and_then), None);
+    assert_eq!(second_of_relief(net(&[2, 3, 1]), |_| &[3, 2]), None, "a follower is slow too");
+    assert_eq!(second_of_relief(net(&[2, 3]), |_| &[2]), None, "both replicas are needed");
+    let mut degraded = net(&[2, 3, 1]);
+    degraded.kill(3);
+    degraded.pass(30);
+    assert_eq!(second_of_relief(degraded, |_| &[2]), None, "a follower is down");
 }

@@ -261,6 +261,7 @@ impl Partition {
             .handle_propose(&proposals)
             .unwrap_or_else(|refusal| unreachable!("checked before: {refusal}"));
         assert_eq!(range, base..end, "core and log agree on offsets");
+        self.begin_timing(effects);
         let done = self.step(effects);
         self.transit.in_hand.clear();
         done?;

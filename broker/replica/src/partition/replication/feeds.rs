@@ -7,6 +7,7 @@ use synod_cluster::limits::{CHECK_QUORUM_TICKS, RESEND_TICKS};
 use synod_paxos::{FeedStatus, Message, NodeId};
 
 use super::follower_windows::InFlight;
+use super::speed::TimedBatch;
 use crate::device::TARGET_MS;
 use crate::partition::{Effects, Partition};
 
@@ -16,6 +17,7 @@ pub(crate) struct Feeds {
     followers: Vec<Feed>,
     /// Counts the cold reads, so that lagging followers take turns with them.
     pub(super) read_count: usize,
+    pub(super) timed: Option<TimedBatch>,
 }
 
 #[derive(Debug)]
@@ -30,6 +32,7 @@ struct Feed {
 impl Feeds {
     pub(crate) fn clear(&mut self) {
         self.followers.clear();
+        self.timed = None;
     }
 
     fn of(&mut self, node: NodeId) -> &mut Feed {

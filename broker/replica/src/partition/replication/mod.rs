@@ -11,3 +11,4 @@ pub(super) mod outputs;
 pub(super) mod payload;
 pub(super) mod producer_snapshots;
 pub(super) mod repair;
+pub(super) mod speed;
