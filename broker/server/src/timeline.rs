@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use serde::Serialize;
 use synod_cluster::metadata::cordon::REBALANCING;
 use synod_cluster::metadata::record::ConfigScope;
-use synod_cluster::metadata::{BrokerId, MetadataImage, PartitionImage};
+use synod_cluster::metadata::{BrokerId, MetadataImage, PartitionImage, TopicId};
 use synod_log::key::PartitionKey;
 
 /// Most events that a broker keeps.
@@ -130,7 +130,7 @@ pub(crate) fn partition_changes(
             if now.leader != me || was.round == now.round && was.change == now.change {
                 continue;
             }
-            let leader = leader_change(was, now, old, new);
+            let leader = leader_change(topic.id, was, now, old, new);
             for (kind, title, cause) in leader.into_iter().chain(reassignment(was, now, new)) {
                 let change = changes.entry((kind, title, cause)).or_default();
                 change.event.partition_count += 1;
@@ -155,6 +155,7 @@ pub(crate) fn partition_changes(
 }
 
 fn leader_change(
+    topic: TopicId,
     was: &PartitionImage,
     now: &PartitionImage,
     old: &MetadataImage,
@@ -173,7 +174,7 @@ fn leader_change(
         (Kind::LeaderChange, format!("broker {from} is in maintenance"))
     } else if was.change.is_some() || now.change.is_some() {
         (Kind::LeaderChange, "reassignment".into())
-    } else if now.replicas.first() == Some(&now.leader) {
+    } else if new.preferred_leader(topic, now) == now.leader {
         (Kind::LeaderChange, format!("broker {to} is the preferred leader"))
     } else {
         (Kind::Failover, format!("broker {from} is shutting down, resigned or lost its majority"))

@@ -22,6 +22,7 @@ use crate::kafka_config::topic_config_table::{check_together, topic_key};
 use crate::metadata::cordon::{MAINTENANCE, is_operation};
 use crate::metadata::error::{AdminError, AdminErrorKind as Kind};
 use crate::metadata::image::ConfigMap;
+use crate::metadata::leader_racks::DEFAULT_LEADER_RACKS;
 use crate::metadata::policy::is_policy;
 use crate::metadata::record::ConfigScope;
 use crate::metadata::replication_factor::WANTED_REPLICAS;
@@ -96,6 +97,10 @@ fn resource_records(
         && !image.is_in_maintenance(id)
     {
         check_sole_maintenance(image, context.membership(image), id.as_wire())?;
+    }
+    if matches!(scope, ConfigScope::Broker(_)) && after.contains_key(DEFAULT_LEADER_RACKS) {
+        let message = format!("{DEFAULT_LEADER_RACKS} can be set only for the whole cluster.");
+        return Err(invalid_request(message));
     }
     check_together(|key| {
         let name = match scope {

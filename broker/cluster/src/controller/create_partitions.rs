@@ -61,7 +61,8 @@ pub(super) fn add_partitions(
             let pins =
                 more.assignments.as_ref().and(MetadataImage::pinning(topic_id, first, added));
             let round = image.first_round(&more.name);
-            let created = partition_records(image, &placement, topic_id, first, round, sets);
+            let racks = image.leader_racks(topic_id);
+            let created = partition_records(image, &placement, racks, topic_id, first, round, sets);
             draft.add(created.chain(pins).collect())?;
             remaining -= added;
             Ok(())

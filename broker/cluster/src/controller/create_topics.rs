@@ -14,6 +14,7 @@ use crate::kafka_config::topic_config_table::{TOPIC_KEYS, check_together, topic_
 use crate::limits::DEFAULT_REPLICAS;
 use crate::metadata::archive::{Job, Task};
 use crate::metadata::error::{AdminError, AdminErrorKind as Kind};
+use crate::metadata::leader_racks::LeaderRacks;
 use crate::metadata::record::ConfigScope;
 use crate::metadata::replication_factor::growth;
 use crate::metadata::{BrokerId, METADATA_TOPIC, MetadataImage, MetadataRecord, TopicId};
@@ -95,7 +96,13 @@ fn topic_records(
     };
     let partition_count = replica_sets.len();
     let round = image.first_round(&topic.name);
-    records.extend(partition_records(image, placement, topic.id, 0, round, replica_sets));
+    let settings = records.iter().filter_map(|record| match record {
+        MetadataRecord::ConfigSet { name, value, .. } => Some((name.clone(), value.clone())),
+        _ => None,
+    });
+    let configs = settings.collect();
+    let racks = image.leader_racks_with(&configs);
+    records.extend(partition_records(image, placement, racks, topic.id, 0, round, replica_sets));
     records.extend(MetadataImage::pinning(topic.id, 0, topic.assignments.len()));
     Ok((records, partition_count))
 }
@@ -252,10 +259,11 @@ pub(super) fn place(
 }
 
 /// The records of new partitions, each led by the first of its replicas that is live and, if
-/// possible, has disk space.
+/// possible, has disk space and is in the best of the racks.
 pub(super) fn partition_records(
     image: &MetadataImage,
     placement: &Placement,
+    racks: LeaderRacks<'_>,
     topic: TopicId,
     first: usize,
     round: u32,
@@ -264,7 +272,8 @@ pub(super) fn partition_records(
     (first..).zip(replica_sets).filter_map(move |(index, replicas)| {
         let partition = u32::try_from(index).ok()?;
         let live = replicas.iter().filter(|broker| image.is_live(**broker));
-        let leader = *live.min_by_key(|it| placement.is_full(**it)).or(replicas.first())?;
+        let best = live.min_by_key(|it| (placement.is_full(**it), racks.rank(image, **it)));
+        let leader = *best.or(replicas.first())?;
         Some(MetadataRecord::PartitionCreated { topic, partition, replicas, leader, round })
     })
 }

@@ -8,7 +8,7 @@ use crate::controller::request::{
     ElectLeaders, ElectionOutcome, LedPartition, ReturnLeadership, ShutDown,
 };
 use crate::failure_detection::connectivity::Connectivity;
-use crate::metadata::BrokerId;
+use crate::metadata::{BrokerId, TopicId};
 use crate::metadata::{
     MetadataImage, MetadataRecord,
     error::{AdminError, AdminErrorKind as Kind},
@@ -26,7 +26,7 @@ pub fn return_leadership(
     let nominated: BTreeSet<_> = request.partitions.iter().collect();
     for LedPartition { topic, partition, round } in nominated {
         let Some(known) = image.partition(*topic, *partition) else { continue };
-        let preferred = known.replicas[0];
+        let preferred = image.preferred_leader(*topic, known);
         if known.leader == request.broker
             && known.round == *round
             && preferred != known.leader
@@ -82,8 +82,9 @@ pub fn relieve(
             return None;
         }
         let is_better = |it| fitness == Fitness::Fit || leadership.fitness(it) < fitness;
-        let successor =
-            leadership.choose_among(&partition.replicas, |it| it != broker && is_better(it))?;
+        let successor = leadership.choose_among(TopicId::of(key), &partition.replicas, |it| {
+            it != broker && is_better(it)
+        })?;
         leadership.assign_leader(key, partition, successor, 0)
     })
     .collect()
@@ -142,7 +143,7 @@ fn elect(
     let known = topic.partition(index).ok_or_else(unknown)?;
     let leads = leadership.can_lead(known.leader, &known.replicas);
     let (chosen, missing) = if request.preferred {
-        let first = known.replicas[0];
+        let first = image.preferred_leader(topic.id, known);
         // A lagging replica would serve nothing until it has copied the rest of the log.
         let is_in_sync = match &request.in_sync {
             Some(in_sync) => in_sync.contains(&(topic.id, index, first)),
@@ -154,7 +155,7 @@ fn elect(
         let message = "The preferred leader was not available.";
         (Some(first).filter(|_| able), (Kind::PreferredLeaderNotAvailable, message))
     } else {
-        let other = || leadership.choose(&known.replicas, Some(known.leader));
+        let other = || leadership.choose(topic.id, &known.replicas, Some(known.leader));
         let message = "No replica that can reach a majority of the replicas was available.";
         let chosen = if leads { Some(known.leader) } else { other() };
         (chosen, (Kind::EligibleLeadersNotAvailable, message))

@@ -61,30 +61,34 @@ impl<'a> Leadership<'a> {
         self.connectivity.is_steady(broker, replicas)
     }
 
-    /// The replica that can lead with the least to do, preferred ones first; not `unfit`, and none
-    /// that is still copying or came back just now if there is another: some clients do not reach
-    /// that one yet.
+    /// The replica in the topic's best rack that can lead with the least to do, preferred ones
+    /// first; not `unfit`, and none that is still copying or came back just now if there is
+    /// another: some clients do not reach that one yet.
     pub(super) fn choose(
         &self,
+        topic: TopicId,
         replicas: &[BrokerId],
         unfit: Option<BrokerId>,
     ) -> Option<BrokerId> {
-        self.choose_among(replicas, |broker| Some(broker) != unfit)
+        self.choose_among(topic, replicas, |broker| Some(broker) != unfit)
     }
 
     /// The same among those that `may` lead.
     pub(super) fn choose_among(
         &self,
+        topic: TopicId,
         replicas: &[BrokerId],
         may: impl Fn(BrokerId) -> bool,
     ) -> Option<BrokerId> {
         let fit = |broker: &&BrokerId| may(**broker) && self.can_lead(**broker, replicas);
+        let racks = self.image.leader_racks(topic);
         // Of several minima `min_by_key` takes the first: the replicas' order decides.
         replicas
             .iter()
             .filter(fit)
             .min_by_key(|it| {
-                (self.fitness(**it), self.is_slow(**it), self.returned_at(**it), self.load(**it))
+                let readiness = (self.fitness(**it), self.is_slow(**it), self.returned_at(**it));
+                (readiness, racks.rank(self.image, **it), self.load(**it))
             })
             .copied()
     }

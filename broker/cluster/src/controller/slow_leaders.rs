@@ -50,7 +50,7 @@ pub(super) fn relieve(
     let partitions = std::collections::BTreeSet::from_iter(&report.partitions);
     let assignments = partitions.into_iter().filter_map(|led| {
         let known = still_led(image, report.broker, led)?;
-        let successor = leadership.choose(&known.replicas, Some(report.broker))?;
+        let successor = leadership.choose(led.topic, &known.replicas, Some(report.broker))?;
         leadership.assign_leader(led.topic.partition(led.partition), known, successor, 0)
     });
     assignments.collect()

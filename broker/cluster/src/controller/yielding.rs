@@ -40,7 +40,9 @@ pub fn should_yield(image: &MetadataImage, connectivity: &Connectivity) -> bool 
     let waits = |partition: &PartitionImage| {
         let (leader, replicas) = (partition.leader, &partition.replicas);
         suspects.get(&leader).is_some_and(|why| why.holds(connectivity, partition))
-            && leadership.choose(replicas, Some(leader)).is_none()
+            && !replicas
+                .iter()
+                .any(|other| *other != leader && leadership.can_lead(*other, replicas))
             && replicas.iter().any(|other| *other != leader && could_lead(other, replicas))
     };
     image.topics_by_id().flat_map(|topic| &topic.partitions).any(waits)

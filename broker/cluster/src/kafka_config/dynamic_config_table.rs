@@ -9,6 +9,7 @@ use super::config_key::{ConfigKey, ConfigType, Effect, MAX, Rule};
 use super::group_config_table::group_broker_keys;
 use crate::config::Config;
 use crate::metadata::cordon::{CORDONED, DRAINED, MAINTENANCE, REBALANCING};
+use crate::metadata::leader_racks::DEFAULT_LEADER_RACKS;
 
 const COUNT: Rule = Rule::Range(1, MAX);
 const SIZE: Rule = Rule::Range(0, MAX);
@@ -86,6 +87,17 @@ static CHANGEABLE: &[ConfigKey] = &[
         "The maximum bytes per second that this broker sends or receives for adding replicas while \
          clients are writing.",
     ),
+    ConfigKey {
+        effect: Effect::Acts,
+        ..kept(
+            DEFAULT_LEADER_RACKS,
+            List,
+            "",
+            Rule::Any,
+            "The racks whose replicas should lead, the best first, for topics without \
+             leader.racks. It can be set only for the whole cluster.",
+        )
+    },
     flag(
         MAINTENANCE,
         "Whether this broker is in maintenance: it gives up its leaderships, and its replicas are \

@@ -72,6 +72,7 @@ pub static EXTRA_TOPIC_KEYS: &[&ConfigKey] = &[
     &FENCE_LOCK,
     &FINISHED_RETENTION,
     &LEADER_ACKS,
+    &LEADER_RACKS,
     &RECORD_PROTECTION,
     &SCHEDULE_PAUSED,
     &SCHEDULE_TARGET,
@@ -164,6 +165,15 @@ static LEADER_ACKS: ConfigKey = key!(
     [],
     "Whether acks=1 is acknowledged after the leader's own sync instead of a majority's. A \
      failover then drops the acknowledged records that no other replica has."
+);
+
+static LEADER_RACKS: ConfigKey = key!(
+    "leader.racks",
+    List = "",
+    Rule::Any,
+    Acts,
+    [],
+    "The racks whose replicas should lead, the best first. Unset: the cluster's synod.leader.racks."
 );
 
 /// Forbids deleting a topic's records before their retention ends.

@@ -10,6 +10,7 @@ pub mod image;
 pub mod incarnation_history_serde;
 pub mod internal_topics;
 mod kv_endpoint;
+pub mod leader_racks;
 pub mod membership;
 pub mod mirror;
 mod names;

@@ -87,7 +87,8 @@ impl Supervisor {
             // What moved lately is left where it is.
             Ask::ReturnLeadership(nominated) => nominated.partitions.retain(|led| {
                 let partition = image.partition(led.topic, led.partition);
-                let preferred = partition.and_then(|it| image.broker(*it.replicas.first()?));
+                let preferred =
+                    partition.and_then(|it| image.broker(image.preferred_leader(led.topic, it)));
                 self.pacing.is_quiet(led.topic.partition(led.partition))
                     && !preferred
                         .is_some_and(|it| self.pacing.is_on_probation(it.id, it.incarnation))

@@ -129,6 +129,22 @@ impl Shard {
         }
     }
 
+    /// The partitions led here whose preferred leader may have changed with the brokers or the
+    /// cluster's settings. Idle ones would not notice.
+    pub(super) fn led_with_new_preferences(
+        &self,
+        old: &MetadataImage,
+        image: &MetadataImage,
+    ) -> Vec<PartitionKey> {
+        let topics = image.topics_with_new_preferences(old).filter_map(|id| image.topic_by_id(id));
+        let led = topics.flat_map(|topic| {
+            let entries = (0..).zip(&topic.partitions);
+            let led = entries.filter(|(_, entry)| entry.leader == self.place.broker);
+            led.map(|(index, _)| topic.id.partition(index))
+        });
+        led.filter(|key| self.partitions.get(key).is_some()).collect()
+    }
+
     /// Reports the partitions in use that wait for this broker's disk or links.
     pub(super) fn report_slow_leaders(&mut self) {
         let has_slow_disk = self.effects.disk_speed.end_period();
@@ -213,7 +229,7 @@ fn nominee(partition: &Partition, image: &MetadataImage, me: BrokerId) -> Option
     let key = partition.key();
     let topic = TopicId::of(key);
     let entry = image.partition(topic, key.partition)?;
-    let preferred = *entry.replicas.first().filter(|preferred| **preferred != me)?;
+    let preferred = Some(image.preferred_leader(topic, entry)).filter(|broker| *broker != me)?;
     let is_due = (entry.leader, entry.round) == (me, round)
         && partition.caught_up_ticks(NodeId(preferred.0)) >= NOMINATION_TICKS;
     is_due.then_some(LedPartition { topic, partition: key.partition, round })

@@ -29,6 +29,7 @@ mod compaction;
 mod copying;
 mod deletion;
 mod disk_jobs;
+mod entries;
 mod faults;
 mod leadership;
 mod outputs;

@@ -10,7 +10,6 @@ use std::io;
 use std::sync::Arc;
 
 use synod_cluster::limits::{MOST_OPENED, SHARD_BLOCKING_THREADS};
-use synod_cluster::metadata::membership::nodes;
 use synod_cluster::metadata::{
     BrokerId, MetadataImage, PartitionImage, ReplicaChange, TopicId, TopicImage, named,
 };
@@ -18,9 +17,10 @@ use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_log::LogConfig;
 use synod_log::journal::{JournalRecord, PartitionDurable};
 use synod_log::key::PartitionKey;
-use synod_paxos::{Ballot, NodeId, Replica, ReplicaSet};
+use synod_paxos::{Ballot, NodeId, Replica};
 
 use super::blank::BlankSearch;
+use super::entries::{copies, hosts, marks, promised_by_adding_replicas, replica_set};
 use super::{Shard, Work};
 use crate::metadata_quorum::METADATA_KEY;
 use crate::partition::open::{Copies, Opened, Past, ToOpen, check_promise};
@@ -198,6 +198,8 @@ impl Shard {
             self.metrics.follow(topic);
             self.reconcile_topic(&old, topic)?;
         }
+        let led = self.led_with_new_preferences(&old, image);
+        self.reconciler.outdated.extend(led);
         self.continue_reconciling()?;
         self.reconciler.blank.end();
         self.drop_leftovers(image);
@@ -403,8 +405,8 @@ impl Shard {
         let me = self.place.broker;
         let Some(partition) = self.partitions.activate(&key) else { return Ok(()) };
         partition.set_has_absent(image.absent.is_some());
-        let preferred = image.replicas.first().filter(|_| image.change.is_none());
-        partition.set_preferred_leader(preferred.map(|it| NodeId(it.0)));
+        let preferred = self.reconciler.image.preferred_leader(TopicId::of(key), image);
+        partition.set_preferred_leader(image.change.is_none().then_some(NodeId(preferred.0)));
         partition.follow_origins(image, self.directory.remote.get());
         if image.is_only_on(me) {
             partition.handle_last_copy();
@@ -552,49 +554,5 @@ impl Shard {
         let is_done =
             unready.is_empty() && self.reconciler.opening.is_empty() && !self.is_reconciling();
         is_done.then(|| self.reconciler.image.end())
-    }
-}
-
-fn hosts(partition: &PartitionImage, broker: BrokerId) -> bool {
-    let is_hasty = is_planted(PlantedBug::DeletedEarly)
-        && matches!(partition.change.as_deref(), Some(ReplicaChange::Leaving(left)) if left.contains(&broker));
-    partition.is_hosted_by(broker) && !is_hasty
-}
-
-/// Whether other brokers could repair this broker's replica.
-fn copies(partition: &PartitionImage, broker: BrokerId) -> Copies {
-    if partition.is_only_on(broker) { Copies::One } else { Copies::Several }
-}
-
-/// The durability policy. A single replica waits for its marks, because no peer can repair it.
-fn marks(partition: &PartitionImage) -> Marks {
-    if partition.replicas.len() > 1 { Marks::Lazy } else { Marks::BeforeAnswers }
-}
-
-/// Converts a partition's replicas and reassignment step to the core's replica set.
-fn replica_set(partition: &PartitionImage) -> ReplicaSet {
-    let voters = nodes(&partition.replicas);
-    match partition.change.as_deref() {
-        Some(ReplicaChange::Copying(_)) if is_planted(PlantedBug::ObserverVotes) => {
-            ReplicaSet::new(&nodes(&partition.hosts().collect::<Vec<_>>()))
-        }
-        Some(ReplicaChange::Joint(_)) if is_planted(PlantedBug::JointSkipped) => {
-            ReplicaSet::new(&voters)
-        }
-        None | Some(ReplicaChange::Leaving(_)) => ReplicaSet::new(&voters),
-        Some(ReplicaChange::Copying(target)) => {
-            ReplicaSet::new(&voters).with_observers(&nodes(target))
-        }
-        Some(ReplicaChange::Joint(before)) => ReplicaSet::joint(&voters, &nodes(before)),
-    }
-}
-
-/// The initial promise of a replica that has none in the journal. This broker may have had an
-/// earlier replica whose data was removed; a leader from that time that has missed the change must
-/// not get its vote again.
-fn promised_by_adding_replicas(partition: &PartitionImage) -> Ballot {
-    match partition.round.saturating_sub(1) {
-        0 => Ballot::ZERO,
-        round => Ballot::new(round, NodeId(u32::MAX)),
     }
 }

@@ -55,7 +55,8 @@ impl Observer {
             partition: index,
             leader: led.then(|| partition.leader.as_wire()),
             is_told_here: teller(partition, live) == Some(me),
-            is_preferred_leader: led && partition.replicas.first() == Some(&partition.leader),
+            is_preferred_leader: led
+                && self.broker.image().preferred_leader(topic.id, partition) == partition.leader,
             replica_count: count(partition.replicas.len()),
             in_sync_count: ready.map_or(0, |view| count(view.in_sync_count())),
             leader_epoch: partition.round,

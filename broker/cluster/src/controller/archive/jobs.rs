@@ -197,12 +197,13 @@ fn add_topic(image: &MetadataImage, topic: &RestoredTopic, context: &ControllerC
     let resource = ConfigScope::Topic(id);
     let mut records = vec![MetadataRecord::TopicCreated { topic: id, name }];
     records.extend(growth(id, factor, topic.replication_factor));
-    records.extend(configs.into_iter().map(|(name, value)| MetadataRecord::ConfigSet {
+    let racks = image.leader_racks_with(&configs);
+    records.extend(configs.clone().into_iter().map(|(name, value)| MetadataRecord::ConfigSet {
         resource,
         name,
         value,
     }));
-    records.extend(partition_records(image, &placement, id, 0, topic.round, replica_sets));
+    records.extend(partition_records(image, &placement, racks, id, 0, topic.round, replica_sets));
     records.push(MetadataRecord::TopicSoftDeleted { topic: id, time_ms: TopicImage::RESTORING });
     Ok(records)
 }

@@ -58,7 +58,7 @@ impl DiskSpeed {
 impl Partition {
     /// Times the batches that were just proposed, unless earlier ones are being timed.
     pub(crate) fn begin_timing(&mut self, effects: &Effects) {
-        if self.has_flow_control() && self.followers().len() > 1 {
+        if self.is_timed() {
             let batch = TimedBatch {
                 end: self.log.end(),
                 began_ms: effects.windows.now_ms,
@@ -70,7 +70,7 @@ impl Partition {
     }
 
     pub(crate) fn continue_timing(&mut self, effects: &mut Effects) {
-        let Some(mut batch) = self.transit.feeds.timed else { return };
+        let Some(mut batch) = self.timed_batch() else { return };
         let took_ms = effects.windows.now_ms.saturating_sub(batch.began_ms);
         let reached = |end| (end >= batch.end).then_some(took_ms);
         batch.decided_ms = batch.decided_ms.or(reached(self.replica.decided_end()));
@@ -88,8 +88,17 @@ impl Partition {
             batch.decided_ms.is_none()
                 && effects.windows.now_ms >= batch.began_ms + SLOW_TRANSFER_MS
         };
-        self.transit.feeds.timed.is_some_and(is_late)
+        self.timed_batch().is_some_and(is_late)
             && self.followers().iter().any(|node| effects.windows.is_transferring(*node))
+    }
+
+    /// With fewer than two followers, every decision waits for the leader.
+    fn is_timed(&self) -> bool {
+        self.has_flow_control() && self.followers().len() > 1
+    }
+
+    fn timed_batch(&self) -> Option<TimedBatch> {
+        self.is_timed().then(|| self.transit.feeds.timed)?
     }
 }
 

@@ -81,7 +81,7 @@ async fn in_sync_preferred(
         for key in &keys {
             let topic = TopicId::of(*key);
             let Some(partition) = image.partition(topic, key.partition) else { continue };
-            let preferred = partition.replicas[0];
+            let preferred = image.preferred_leader(topic, partition);
             if preferred == partition.leader || !image.is_live(preferred) {
                 continue;
             }
