@@ -8,6 +8,7 @@ use synod_server::metrics::DiskSpace;
 use super::cluster::{TestCluster, WAIT_TIMEOUT};
 use super::full_disk::SmallDisk;
 use super::scrape::{has_said, until};
+use crate::mirror::Cli;
 use crate::support::batch::Batch;
 use crate::support::wire::{Connection, produce_request};
 
@@ -68,6 +69,23 @@ async fn full_cluster_serves_a_new_group_changes_metadata_and_frees_space() {
             .await;
         until("an append", || produce(cluster).contains(&0)).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "root: mounts small file systems"]
+async fn last_of_the_reserve_is_kept_for_changes_that_free_space() {
+    let SmallCluster { cluster, .. } = &start(&[1, 2, 3]).await;
+    until("full disks", || produce(cluster).contains(&KafkaStorageError.code())).await;
+    for node in cluster.nodes() {
+        let ballast = vec![0; free_size(cluster, node) - 3 * MIB];
+        fs::write(cluster.data_dir(node).join("ballast"), ballast).expect("free space");
+    }
+    let cli = Cli(cluster.kafka(1).to_string());
+    let is_rejected = |line| cli.attempt(line, "").2.contains("is full");
+    until("a rejection", || is_rejected("topic alter t --set max.message.bytes=2MB")).await;
+    cli.run("topic alter t --set retention.ms=1 --yes");
+    until("free space", || cluster.nodes().all(|node| free_size(cluster, node) > 16 * MIB)).await;
+    until("a change", || cli.attempt("topic create other --if-not-exists", "").0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -32,6 +32,7 @@ pub mod plan;
 pub mod queues;
 mod replicas;
 pub mod request;
+pub mod reserve;
 mod schedules;
 mod security;
 pub mod slow_leaders;

@@ -11,6 +11,7 @@ mod protection;
 mod queues;
 mod replay;
 mod replicas;
+mod reserve;
 mod topics;
 mod undelete;
 mod upgrade;

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use synod_cluster::clock::PeerClocks;
 use synod_cluster::controller::codec::{AnswerBody, RequestBody};
 use synod_cluster::controller::disks::Disks;
+use synod_cluster::controller::reserve;
 use synod_cluster::controller::{
     Answer, Ask, BeginControl, ControllerContext, ControllerRequest, RegisterBroker,
 };
@@ -101,6 +102,9 @@ impl MetadataService {
     }
 
     fn submit(&mut self, mut ask: Ask, origin: Origin) {
+        if reserve::must_wait(&ask, self.log.state(), &self.context) {
+            return self.released.reply(origin).send(Err(NotDone::DiskFull));
+        }
         self.supervisor.prepare(&mut ask, self.log.state(), &self.connectivity);
         let request = ControllerRequest { ask, reply: self.released.reply(origin) };
         request.submit(&mut self.log, &self.context, &self.connectivity);
