@@ -63,6 +63,8 @@ pub(crate) struct Archive {
     /// The backup job for which the earlier objects of a partition were looked for.
     pub(crate) checked_for: RefCell<BTreeMap<PartitionKey, Option<u64>>>,
     pub(crate) is_cleanup_due: Cell<bool>,
+    /// A job has prevented a cleanup. No scheduled backup begins until that has its image.
+    pub(crate) is_cleanup_waiting: Cell<bool>,
     /// The newest first.
     pub(crate) requested_cleanups: RefCell<Vec<RequestedCleanup>>,
     /// When the next upload may read from the device.
@@ -154,6 +156,7 @@ impl Archive {
             oldest: RefCell::default(),
             checked_for: RefCell::default(),
             is_cleanup_due: Cell::default(),
+            is_cleanup_waiting: Cell::default(),
             requested_cleanups: RefCell::default(),
             cold_read_due_ms: Mutex::default(),
         })

@@ -1,5 +1,6 @@
 //! What the cleanup deletes and keeps, also when several clusters share the store.
 
+use std::cell::RefCell;
 use std::fs;
 
 use super::{NO_CLEANUP, Store, TIERED, until};
@@ -133,4 +134,45 @@ fn restricted_access_changes_no_more_than_it_allows() {
     drill.fails("backup create second", "object_store.access is read-only");
     drill.until("doctor", "all running brokers can");
     assert_eq!(store.objects(""), before);
+}
+
+#[test]
+fn object_that_cannot_be_deleted_is_reported_and_holds_up_no_other() {
+    let store = Store::new();
+    let (_broker, cli) = store.start(&[NO_CLEANUP]);
+    cli.add_remote_records();
+    cli.run(&format!("topic create u {TIERED}"));
+    cli.produce("u", 0..10);
+    cli.wait_until_remote("u");
+    cli.run("topic delete t u --purge --yes");
+    let protected = store.objects("/topics/").into_iter().min().expect("an object");
+    fs::remove_file(&protected).expect("a file");
+    fs::create_dir_all(protected.join("not-empty")).expect("a directory");
+    until(|| {
+        let (_, printed, errors) = cli.attempt("backup cleanup", "");
+        (printed + &errors).contains("cannot delete") && store.objects("/topics/").is_empty()
+    });
+}
+
+#[test]
+fn backups_that_follow_each_other_leave_time_for_the_cleanup() {
+    let store = Store::new();
+    let (_broker, cli) = store.start(&["--set=backup.interval=1s", "--set=backup.retention=1s"]);
+    cli.run("cluster config set remote.log.manager.copy.max.bytes.per.second=20000");
+    cli.add_remote_records();
+    let objects = store.objects("/topics/");
+    let last_job = RefCell::new(None);
+    // Each backup has records to upload for longer than the interval.
+    let feed_next_backup = || {
+        let job = json(&cli.run("backup status --json"))["jobs"][0]["id"].as_u64();
+        if last_job.replace(job) != job {
+            cli.feed("produce other", &"x".repeat(50_000));
+        }
+    };
+    cli.feed("produce other", &"x".repeat(50_000));
+    cli.run("topic delete t --purge --yes");
+    until(|| {
+        feed_next_backup();
+        objects.iter().all(|object| !object.exists())
+    });
 }

@@ -144,7 +144,7 @@ fn restore_skips_corrupt_only_on_request_and_names_it() {
 #[test]
 fn schedule_finds_a_hole_that_its_backups_share_and_a_backup_that_has_vanished() {
     let store = Store::new();
-    let (broker, cli) = store.start(&["--set=backup.interval=1s"]);
+    let (broker, cli) = store.start(&["--set=backup.interval=1s", "--set=backup.retention=15m"]);
     let status = || json(&cli.run("backup status --json"));
     cli.feed("produce t", "shared");
     until(|| {

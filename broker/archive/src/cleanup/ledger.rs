@@ -76,6 +76,11 @@ impl Candidates {
         (due, waiting)
     }
 
+    /// Keeps an object that was due but could not be deleted. Its grace period is over.
+    pub(super) fn keep_due(&mut self, name: &str) {
+        self.add(0, hash(name));
+    }
+
     fn add(&mut self, since_ms: u64, id: u64) {
         self.0.entry(since_ms).or_default().insert(id);
     }

@@ -11,6 +11,8 @@ mod reach;
 mod sweep;
 mod uploads;
 
+use std::collections::BTreeSet;
+
 use pass::Cleaner;
 use synod_cluster::config::StoreAccess;
 use synod_wire::backup::{CleanupReport, CleanupRequest};
@@ -25,6 +27,11 @@ const RETRY_PERIODS: u64 = 60;
 /// A pass can fail only because another cluster has just replaced an object. So its problem is
 /// reported after this many have failed in a row.
 const REPORTED_FAILURE_COUNT: u32 = 3;
+
+/// Scheduled backups leave time for a pass, but those that an operator starts do not.
+const REPORTED_JOB_COUNT: usize = 10;
+const NO_TIME: &str = "unused objects are not deleted, because backups or restores follow each \
+                       other without a pause; leave a minute between two of them";
 
 /// Requests whose clients may have gone are dropped beyond this number.
 const MAX_REQUEST_COUNT: usize = 16;
@@ -45,20 +52,37 @@ async fn run_as_controller(archive: &Archive, round: u32) {
     let mut cleaner = Cleaner::new(archive, round);
     let mut due_ms = archive.now().mono_ms + retry_ms;
     let mut failure_count = 0;
+    // The jobs that have prevented the pass that is due.
+    let mut preventing = BTreeSet::new();
     loop {
         archive.sleep(archive.limits.period_ms).await;
         serve_requests(archive, &mut cleaner).await;
-        let is_idle = archive.image().catalog().state.job.is_none();
-        let is_due = archive.now().mono_ms >= due_ms || (is_idle && archive.is_cleanup_due.get());
-        if !is_due || !is_enabled(archive) {
+        let job = archive.image().catalog().state.job.as_ref().map(|job| job.status.id);
+        if !is_enabled(archive) {
+            archive.is_cleanup_waiting.set(false);
+            continue;
+        }
+        if archive.now().mono_ms < due_ms && !archive.is_cleanup_due.get() {
+            continue;
+        }
+        if let Some(job) = job {
+            archive.is_cleanup_waiting.set(true);
+            if preventing.insert(job) && preventing.len() == REPORTED_JOB_COUNT {
+                tracing::warn!("{NO_TIME}");
+                drop(cleaner.record(|state| state.problem = Some(NO_TIME.into())).await);
+            }
             continue;
         }
         archive.is_cleanup_due.set(false);
         let result = cleaner.pass(CleanupRequest::default()).await;
+        let is_prevented = matches!(result, Err(Fault::Rejected(_)));
+        archive.is_cleanup_waiting.set(is_prevented);
         let mut delay_ms = interval_ms;
-        if let Err(Fault::Rejected(_)) = result {
+        if is_prevented {
             archive.is_cleanup_due.set(true);
-        } else if let Some(reason) = problem(&result) {
+            continue;
+        }
+        if let Some(reason) = problem(&result) {
             tracing::warn!(reason, "cannot delete all unused objects; retrying later");
             failure_count += 1;
             let is_reported = failure_count >= REPORTED_FAILURE_COUNT;
@@ -72,6 +96,7 @@ async fn run_as_controller(archive: &Archive, round: u32) {
             failure_count = 0;
             drop(cleaner.record(|state| state.problem = None).await);
         }
+        preventing.clear();
         due_ms = archive.now().mono_ms.saturating_add(delay_ms);
     }
 }

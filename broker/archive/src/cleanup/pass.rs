@@ -104,6 +104,7 @@ impl<'a> Cleaner<'a> {
                 "the {title} is running; wait until it has ended"
             )));
         }
+        archive.is_cleanup_waiting.set(false);
         let needs = Needs::read(archive, &image, &clusters, &backups).await?;
         let grace_ms = millis(archive.config.object_store.cleanup_grace_period);
         let sweep = Sweep {

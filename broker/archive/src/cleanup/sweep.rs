@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::{StreamExt, stream};
 use synod_cluster::metadata::{MetadataImage, TopicId};
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_log::PartitionKey;
@@ -19,6 +19,9 @@ use crate::sharing::Clusters;
 
 /// Limits the ledger's memory. It is enough for 16 TiB of data objects in one grace period.
 const MAX_CANDIDATE_COUNT: usize = 4 << 20;
+
+/// If none of this many objects can be deleted, the rest of their directory is not tried.
+const DELETION_CHUNK_COUNT: usize = 256;
 
 /// What spares later passes their requests. Losing it costs only time.
 #[derive(Clone, Debug, Default)]
@@ -159,27 +162,52 @@ impl Sweep<'_> {
         let none = Candidates::default();
         let earlier = self.candidates.get(&directory).unwrap_or(&none);
         let free_count = MAX_CANDIDATE_COUNT.saturating_sub(self.waiting_count);
-        let (due, waiting) = earlier.review(unused, self.times, free_count);
+        let (due, mut waiting) = earlier.review(unused, self.times, free_count);
+        let mut left = Vec::new();
         if !self.is_dry_run && !due.is_empty() {
             // A pass can take hours.
             self.archive.check_fence().await?;
             self.archive.require_sole_copy()?;
             tracing::info!(directory, count = due.len(), "deleting unused objects");
-            let deletions = stream::iter(&due).map(|object| {
-                tracing::debug!(object, "deleting an unused object");
-                self.archive.delete(object)
-            });
-            deletions
-                .buffer_unordered(self.archive.limits.transfer_count)
-                .try_collect::<()>()
-                .await?;
+            left = self.delete(&due).await;
         }
-        self.count(directory.clone(), due.len(), waiting.count());
+        left.iter().for_each(|object| waiting.keep_due(object));
+        self.count(directory.clone(), due.len() - left.len(), waiting.count());
         match waiting.count() {
             0 => self.candidates.remove(&directory),
             _ => self.candidates.insert(directory, waiting),
         };
         Ok(())
+    }
+
+    /// Returns the objects that are left, and reports the first failure. The other objects and
+    /// directories do not wait for one that the store protects.
+    async fn delete<'a>(&mut self, objects: &'a [String]) -> Vec<&'a String> {
+        let archive = self.archive;
+        let mut left = Vec::new();
+        let mut first_fault = None;
+        let mut chunks = objects.chunks(DELETION_CHUNK_COUNT);
+        for chunk in chunks.by_ref() {
+            let deletions = stream::iter(chunk).map(async |object| {
+                tracing::debug!(object, "deleting an unused object");
+                (object, archive.delete(object).await)
+            });
+            let results: Vec<_> =
+                deletions.buffer_unordered(archive.limits.transfer_count).collect().await;
+            let has_deleted = results.iter().any(|(_, result)| result.is_ok());
+            for (object, result) in results {
+                if let Err(fault) = result {
+                    left.push(object);
+                    first_fault.get_or_insert(fault);
+                }
+            }
+            if !has_deleted {
+                break;
+            }
+        }
+        left.extend(chunks.flatten());
+        self.report.problems.extend(first_fault.map(|fault| fault.to_string()));
+        left
     }
 
     fn count(&mut self, name: String, deleted: usize, waiting: usize) {

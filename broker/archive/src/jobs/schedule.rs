@@ -39,6 +39,9 @@ impl Schedule {
         if !is_enabled || now_ms < self.next_ms || image.topic_count() == 0 {
             return;
         }
+        if archive.is_cleanup_waiting.get() {
+            return;
+        }
         self.next_ms =
             now_ms + (interval_ms / CHECK_PERIODS).clamp(period_ms, CHECK_PERIODS * period_ms);
         let expired = expire(archive).await;

@@ -100,6 +100,16 @@ pub struct BackupConfig {
     pub restore_skip_corrupt: bool,
 }
 
+impl BackupConfig {
+    /// Some backups outlast the retention, and some are an operator's.
+    const MAX_SCHEDULED_COUNT: u32 = 990;
+
+    fn needs_too_many(&self) -> bool {
+        !self.interval.is_zero()
+            && self.interval.saturating_mul(Self::MAX_SCHEDULED_COUNT) < self.retention
+    }
+}
+
 impl Default for BackupConfig {
     fn default() -> Self {
         Self {
@@ -135,6 +145,10 @@ impl Config {
         let source = store.credentials_source.as_deref();
         if let Some(problem) = store.check_options(url) {
             Some(problem)
+        } else if store.access != StoreAccess::ReadOnly && self.backup.needs_too_many() {
+            let expected = "at least a 990th of backup.retention, because a cluster keeps at most \
+                            1,000 backups; lengthen the interval or shorten the retention";
+            Some(("backup.interval", expected))
         } else if let Some(path) = store.directory().filter(|it| it.is_absolute()) {
             let is_inside = |dir| path.starts_with(dir);
             std::path::absolute(&self.data_dir)

@@ -57,8 +57,9 @@ const UNDELETED: &str = "undeleted";
 const PARTITIONS: i32 = 2;
 
 /// Few internal partitions keep the reassignments short, and frequent heartbeats the rebalances.
-const BROKER_ARGS: [&str; 10] = [
+const BROKER_ARGS: [&str; 11] = [
     "--set=backup.interval=10s",
+    "--set=backup.retention=2h",
     "--set=storage.retention_check_interval=2s",
     "--sqs-listen=127.0.0.1:0",
     "--registry-listen=127.0.0.1:0",
