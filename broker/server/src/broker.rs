@@ -295,6 +295,10 @@ impl Broker {
         &self.timeline
     }
 
+    pub(crate) fn round_trip(&self, other: BrokerId) -> Option<std::time::Duration> {
+        self.parts.contacts.round_trip(NodeId(other.0))
+    }
+
     /// When the last heartbeat of a broker arrived, if the two exchange heartbeats.
     pub(crate) fn last_heard(&self, other: BrokerId) -> Option<std::time::Instant> {
         self.parts.contacts.last_heard(other)

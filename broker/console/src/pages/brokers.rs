@@ -1,6 +1,10 @@
 //! Brokers: drain, maintenance, decommissioning and rebalancing.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use maud::{Markup, html};
+use synod_cli::findings::RoundTrips;
 use synod_cli::reports::{ListedBroker, OperationReport};
 use synod_cli::{CommandLine, Effect};
 use synod_client::admin::RegisteredBroker;
@@ -10,6 +14,9 @@ use crate::action::Action;
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
 use crate::ui::{self, Cell, Page, Table, Tone, format};
+
+/// The page does not wait longer for one broker's round trips.
+const ROUND_TRIPS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Most planned reassignments that a preview lists.
 const PREVIEW_ROWS: usize = 20;
@@ -30,8 +37,13 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
         ]
     });
     let columns = ["Broker", "State", "Address", "Rack", "#Replicas", "#Leaders", ""];
+    let responding = view.report.iter().filter(|it| !it.status.lost && it.error.is_none());
+    let admin = request.admin().await?;
+    let ids = responding.map(|broker| broker.status.id).collect();
+    let round_trips = RoundTrips::request(&admin, ids, ROUND_TRIPS_TIMEOUT).await;
     let body = html! {
         (ui::live("brokers", Table::new(&request, &columns).rows(rows.collect())))
+        (ui::live("round-trips", round_trips_card(&request, &round_trips)))
         (ui::card("Taking a broker out of service", ui::facts(&[
             ("Maintenance", html! { "Moves leadership away and keeps the replicas, for a restart." }),
             ("Drain", html! { "Reassigns all replicas to other brokers." }),
@@ -42,6 +54,22 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let rebalance = link("broker-operate", &[("operation", "rebalance")]);
     let tools = ui::button(&request, rebalance, "Rebalance", Tone::Neutral);
     Ok(Page::new("brokers", "Brokers", body).tools(tools).live(3).into())
+}
+
+/// A row for each broker that has measured, and a column for each that was measured.
+fn round_trips_card(request: &Request, RoundTrips(all): &RoundTrips) -> Markup {
+    let others = BTreeSet::from_iter(all.values().flat_map(|times| times.keys().copied()));
+    if others.is_empty() {
+        return Markup::default();
+    }
+    let titles = Vec::from_iter(others.iter().map(|id| format!("#To broker {id}")));
+    let columns = Vec::from_iter(["From"].into_iter().chain(titles.iter().map(String::as_str)));
+    let rows = all.iter().map(|(id, times)| {
+        let time = |other| optional_cell(&times.get(other).copied().map(RoundTrips::format));
+        [Cell::text(format!("Broker {id}"))].into_iter().chain(others.iter().map(time)).collect()
+    });
+    let table = Table::new(request, &columns).named("trips").page_size(all.len());
+    ui::card("Round trips", table.page(rows.collect(), all.len()))
 }
 
 pub(super) fn state(broker: &ListedBroker) -> Markup {

@@ -15,7 +15,8 @@ use synod_wire::security::Operation::{Alter, Describe};
 use synod_wire::security::ResourceType::Cluster;
 
 use super::cluster::{
-    activity, backups, list_connections, mirror_source, mirrors, operate_cluster, tiered_sizes,
+    activity, backups, list_connections, mirror_source, mirrors, operate_cluster, round_trips,
+    tiered_sizes,
 };
 use super::queues::{commands, definitions};
 use super::registry;
@@ -117,6 +118,7 @@ static OPERATIONS: &[Operation] = operations! {
     }
     activity::handle { "activity": DescribeCluster, Reads, Audit::None; }
     list_connections::handle { "list_connections": DescribeCluster, Reads, Audit::None; }
+    round_trips::handle { "round_trips": DescribeCluster, Reads, Audit::None; }
     tiered_sizes::handle { "tiered_sizes": DescribeCluster, Reads, Audit::None; }
     access_keys::handle {
         "list_access_keys": DescribeCluster, Reads, Audit::None;
@@ -273,7 +275,9 @@ mod tests {
             variants::<queues::QueueCommand>(),
             variants::<synod_wire::security::PasswordCommand>(),
             variants::<synod_registry::Command>(),
-            ["activity", "list_connections", "tiered_sizes"].map(String::from).into(),
+            ["activity", "list_connections", "round_trips", "tiered_sizes"]
+                .map(String::from)
+                .into(),
         ]
         .concat();
         expected.sort();

@@ -37,7 +37,7 @@ pub(crate) struct Survey {
     pub(crate) topics: Vec<Arc<Topic>>,
     brokers: BTreeMap<i32, Surveyed>,
     /// Those that vote on the metadata, if the cluster tells. In a new one some may not have come.
-    voters: Vec<i32>,
+    pub(crate) voters: Vec<i32>,
     /// The other members of the cluster, whether or not they have registered.
     observers: Vec<i32>,
     /// States that an operator has asked for and should not forget: drains and maintenance.

@@ -13,4 +13,5 @@ pub(super) mod list_partition_reassignments;
 pub(crate) mod mirror_source;
 pub(super) mod mirrors;
 pub(super) mod operate_cluster;
+pub(super) mod round_trips;
 pub(super) mod tiered_sizes;

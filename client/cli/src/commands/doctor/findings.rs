@@ -10,7 +10,8 @@ use synod_client::admin::Admin;
 
 pub use super::clients::client_findings;
 pub use super::finding::{Finding, Status};
-use super::{finding_of, object_store, pairs, services, shared_addresses, singles};
+pub use super::regions::RoundTrips;
+use super::{finding_of, object_store, pairs, regions, services, shared_addresses, singles};
 use crate::inspection::survey::Survey;
 
 /// The findings about brokers, partitions, disks, mirrors, schedules and backups.
@@ -42,6 +43,8 @@ impl ClusterFindings {
             checks.push(Box::pin(services::disks(admin, broker)));
         }
         if has_services {
+            checks.push(Box::pin(regions::round_trips(admin, survey)));
+            checks.push(Box::pin(regions::racks(admin, survey)));
             checks.push(Box::pin(services::mirrors(admin)));
             checks.push(Box::pin(object_store::backups(admin)));
             for broker in survey.responding() {

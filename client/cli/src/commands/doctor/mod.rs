@@ -9,6 +9,7 @@ mod metrics;
 mod object_store;
 mod ports;
 mod probe;
+mod regions;
 mod services;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -231,6 +232,11 @@ fn pairs(topics: &[Arc<Topic>]) -> Option<Finding> {
 fn with_replicas(topics: &[Arc<Topic>], count: usize) -> Option<String> {
     let has = |topic: &&Arc<Topic>| topic.partitions.iter().any(|it| it.replicas.len() == count);
     let names: Vec<&str> = topics.iter().filter(has).map(|topic| &*topic.name).collect();
+    name_some(&names)
+}
+
+/// The first few names, if there are any.
+fn name_some(names: &[&str]) -> Option<String> {
     let (named, rest) = names.split_at(names.len().min(MOST_NAMED));
     let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
     (!names.is_empty()).then(|| named.join(", ") + &more)
