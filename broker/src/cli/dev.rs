@@ -11,6 +11,7 @@ use synod_server::output::Stream;
 use super::serve::{ServeArgs, parse_set};
 use super::{EXIT_USAGE, output, run_client};
 use crate::dev::action::{Action, Outcome};
+use crate::dev::regions::{Regions, RoundTrip};
 use crate::dev::supervisor::{self, Options};
 use crate::dev::{DevError, api, broker};
 use crate::local_cluster::brokers::BrokerError;
@@ -30,6 +31,8 @@ const USAGE: &str = "\
 synod dev [OPTIONS] [-- <COMMAND>...]
        synod dev <ACTION>";
 
+const MAX_BROKER_COUNT: usize = 5;
+
 /// Settings that the cluster needs to have its own values.
 const RESERVED_SETTINGS: &str = "node_id data_dir cluster join listen listeners advertise \
     peer_listen peer_advertise http_listen kv_listen sqs_listen registry_listen";
@@ -42,8 +45,15 @@ pub(super) struct DevArgs {
     subcommand: Option<DevCommand>,
     /// Number of brokers, from 1 to 5
     #[arg(long, value_name = "N", default_value = "1")]
-    #[arg(value_parser = clap::value_parser!(u16).range(1..=5))]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=MAX_BROKER_COUNT as i64))]
     brokers: u16,
+    /// Start a broker in each of these comma-separated regions, which become their racks
+    #[arg(long, value_name = "NAME", value_delimiter = ',', conflicts_with = "brokers")]
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    regions: Vec<String>,
+    /// Delay the brokers of two regions, such as eu:us=70ms; needed for each pair
+    #[arg(long, value_name = "A:B=TIME", value_parser = RoundTrip::parse)]
+    round_trip: Vec<RoundTrip>,
     /// Create the topics, queues and schemas of this file first; see synod apply
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     apply: Option<PathBuf>,
@@ -83,7 +93,8 @@ impl DevArgs {
         // `args_conflicts_with_subcommands` would also reject `--url` and `--json` before one.
         if self.subcommand.is_some() && self.describes_new_cluster() {
             return output::refuse_all(&[
-                "--brokers, --apply and --set start a new cluster; run the action without them",
+                "--brokers, --regions, --apply and --set start a new cluster; run the action \
+                 without them",
             ]);
         }
         let failed = |error| output::fail(format_args!("{error}"));
@@ -97,16 +108,27 @@ impl DevArgs {
     }
 
     fn describes_new_cluster(&self) -> bool {
-        self.brokers != 1 || self.apply.is_some() || !self.set.is_empty()
+        let has_regions = !self.regions.is_empty() || !self.round_trip.is_empty();
+        self.brokers != 1 || has_regions || self.apply.is_some() || !self.set.is_empty()
     }
 
     fn start(self) -> ExitCode {
+        let regions = match Regions::new(self.regions, self.round_trip) {
+            Ok(regions) if regions.broker_count() <= MAX_BROKER_COUNT => regions,
+            Ok(_) => {
+                return output::refuse_all(&[&format!(
+                    "--regions takes at most {MAX_BROKER_COUNT} names"
+                )]);
+            }
+            Err(reason) => return output::refuse_all(&[&reason]),
+        };
         // A test that does not read the log must not block the cluster.
         if let Err(error) = Stream::Stderr.start(std::io::stderr()) {
             return output::fail(format_args!("cannot start: {error}"));
         }
         let options = Options {
-            broker_count: self.brokers,
+            broker_count: self.brokers.max(regions.broker_count() as u16),
+            regions,
             settings: self.set.iter().map(|(key, value)| format!("{key}={value}")).collect(),
             file: self.apply,
             prints_json: self.json,

@@ -17,6 +17,7 @@ use super::log::Log;
 use super::network::{Faults, Isolation, Process, serving};
 use super::observer::{Observer, TIMEOUT, until};
 use super::ports::Ports;
+use super::regions::Regions;
 use crate::local_cluster::brokers::{BrokerError, Brokers, Setup};
 use crate::local_cluster::proxy::{Link, RequestFault, Target};
 
@@ -49,6 +50,7 @@ pub(super) struct Recipe {
     pub(super) settings: Vec<String>,
     /// For `synod apply`.
     pub(super) file: Option<PathBuf>,
+    pub(super) regions: Regions,
 }
 
 /// The brokers have the ids from 1, and the indexes from 0.
@@ -59,6 +61,7 @@ pub(super) struct Cluster {
     faults: Vec<Faults>,
     client_links: Vec<watch::Sender<Link>>,
     file: Option<PathBuf>,
+    regions: Regions,
     process_group: i32,
 }
 
@@ -79,6 +82,7 @@ impl Cluster {
             faults: vec![Faults::default(); count],
             client_links: (0..count).map(|_| watch::Sender::default()).collect(),
             file: recipe.file,
+            regions: recipe.regions,
             process_group: guard.group(),
         })
     }
@@ -257,6 +261,7 @@ impl Cluster {
     fn spawn(&mut self, id: u32) -> Result<(), DevError> {
         let mut command = self.brokers.command_of(&["dev", "broker"], id);
         command.arg(format!("--advertise={}", self.ports.kafka[id as usize - 1].address()));
+        command.args(self.regions.of_broker(id).map(|rack| format!("--set=rack={rack}")));
         command.stdin(Stdio::piped()).process_group(self.process_group).env_remove("NOTIFY_SOCKET");
         self.brokers.start_with(id, command)?;
         self.faults_of(id)?.process = Process::Running;
@@ -310,7 +315,8 @@ impl Cluster {
         for (index, faults) in self.faults.iter().enumerate() {
             let id = index as u32 + 1;
             for (other_id, other) in (1..).zip(&self.faults) {
-                self.brokers.links().set(id, other_id, faults.link_to(*other));
+                let link = faults.link_to(*other, self.regions.link(id, other_id));
+                self.brokers.links().set(id, other_id, link);
             }
             self.client_links[index].send_replace(faults.link_to_clients());
             let runs = faults.process != Process::Killed;

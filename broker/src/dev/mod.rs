@@ -11,6 +11,7 @@
 //! | `api` | the HTTP API and its client |
 //! | `cluster` | carrying out the requests |
 //! | `network` | the faults of each broker, and the links that follow from them |
+//! | `regions` | the brokers' racks, and the round trips between them |
 //! | `observer` | waiting until the brokers show that a request has taken effect |
 //! | `log` | copying the brokers' logs to stderr |
 //! | `broker` | what a broker of this cluster does that `synod serve` does not |
@@ -25,6 +26,7 @@ mod log;
 mod network;
 mod observer;
 mod ports;
+pub(crate) mod regions;
 pub(crate) mod supervisor;
 
 /// Why the cluster has not started, or a request has failed.

@@ -52,9 +52,9 @@ impl Faults {
         }
     }
 
-    pub(super) fn link_to(self, other: Faults) -> Link {
+    pub(super) fn link_to(self, other: Faults, healthy: Link) -> Link {
         match (self.isolation, other.isolation) {
-            (Isolation::None, Isolation::None) => Link::Open,
+            (Isolation::None, Isolation::None) => healthy,
             _ => Link::Cut,
         }
     }
@@ -86,8 +86,11 @@ mod tests {
 
     #[test]
     fn isolation_cuts_both_directions_and_wins_over_latency() {
-        assert_eq!([HEALTHY.link_to(ISOLATED), ISOLATED.link_to(HEALTHY)], [Link::Cut; 2]);
-        assert_eq!(HEALTHY.link_to(PAUSED), Link::Open);
+        assert_eq!(
+            [HEALTHY.link_to(ISOLATED, Link::Open), ISOLATED.link_to(HEALTHY, Link::Open)],
+            [Link::Cut; 2]
+        );
+        assert_eq!(HEALTHY.link_to(PAUSED, Link::Open), Link::Open);
         let slow = Faults { latency_ms: 100, ..ISOLATED };
         assert_eq!(slow.link_to_clients(), Link::Slow(Duration::from_millis(50)));
         assert_eq!(Faults { isolation: Isolation::FromAll, ..slow }.link_to_clients(), Link::Cut);

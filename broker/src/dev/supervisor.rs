@@ -25,6 +25,7 @@ use super::cluster::{Cluster, Recipe};
 use super::guard::Guard;
 use super::log::Log;
 use super::ports::{Addresses, Numbering, Ports};
+use super::regions::Regions;
 
 /// The time between two looks at the logs, and at the parent process.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -42,6 +43,7 @@ pub(crate) struct Options {
     pub(crate) settings: Vec<String>,
     /// For `synod apply`.
     pub(crate) file: Option<PathBuf>,
+    pub(crate) regions: Regions,
     pub(crate) prints_json: bool,
     /// The cluster ends with this command, unless it is empty.
     pub(crate) command: Vec<OsString>,
@@ -58,7 +60,8 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, DevError> {
     let ports = Ports::open(options.broker_count, numbering).await?;
     let (control, calls) = api::listen(numbering.port(API_PORT)).await?;
     let addresses = ports.addresses(control);
-    let recipe = Recipe { binary, settings: options.settings, file: options.file };
+    let recipe =
+        Recipe { binary, settings: options.settings, file: options.file, regions: options.regions };
     let mut cluster = Cluster::new(recipe, &guard, ports)?;
     let log = cluster.create_log()?;
     tokio::select! {

@@ -4,6 +4,7 @@
 mod example;
 mod faults;
 mod life;
+mod regions;
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
