@@ -307,11 +307,11 @@ impl World {
 
     /// One turn of a broker's loop: handles all inputs, then starts what they ask for.
     pub(crate) fn turn(&mut self, broker: usize, inputs: Vec<Input>) -> Checked {
-        let time = self.read_clock(broker, inputs.iter().any(|it| matches!(it, Input::Tick)));
+        let time = self.read_clock(broker, inputs.iter().any(|it| matches!(it, Input::Tick(_))));
         let now = self.now;
         let machine = &mut self.machines[broker];
         let slowness = machine.slowness(now);
-        if matches!(inputs.first(), Some(Input::Tick)) {
+        if matches!(inputs.first(), Some(Input::Tick(_))) {
             // It may close a replica that had not quite ended before.
             machine.note_held();
             if self.options.drops_page_cache {
@@ -497,7 +497,7 @@ impl World {
         if machine.paused_until > self.now || machine.inbox.len() > 1_000 {
             return Ok(());
         }
-        self.arrive(broker, Some(pid), Input::Tick)
+        self.arrive(broker, Some(pid), Input::Tick(self.network.measure(broker, self.now)))
     }
 
     fn heartbeat(&mut self, broker: usize, pid: u64) {

@@ -360,7 +360,7 @@ impl Machine {
     /// What has arrived for one turn. A tick begins one of its own: it may take a replica out of
     /// service whose end has to be seen before.
     pub(crate) fn next_inputs(&mut self) -> Option<Vec<Input>> {
-        let is_tick = |input: &Input| matches!(input, Input::Tick);
+        let is_tick = |input: &Input| matches!(input, Input::Tick(_));
         let end = self.inbox.iter().skip(1).position(is_tick).map_or(self.inbox.len(), |at| at + 1);
         (end > 0).then(|| self.inbox.drain(..end).collect())
     }

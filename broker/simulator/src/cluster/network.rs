@@ -1,7 +1,7 @@
 //! The simulated network. Each directed link can delay, lose, duplicate and reorder messages,
-//! stall, be narrow, drop large packets, or be cut.
+//! stall, be long or narrow, drop large packets, or be cut.
 
-use crate::agenda::{Micros, SECOND};
+use crate::agenda::{MS, Micros, SECOND};
 use crate::cluster::bandwidth::Bandwidth;
 use crate::cluster::process::Packet;
 use synod_log::random::Random;
@@ -41,8 +41,20 @@ const MTU: u64 = 1_400;
 /// A connection passes nothing after such a loss, until the server replaces it.
 const RECONNECT: Micros = 5 * SECOND;
 
+/// TCP repeats a packet after a round trip and this time, in which a later one shows the loss.
+const LOSS_DETECTION: Micros = 100 * MS;
+
+/// A reader reports a transfer that takes longer than this, the interval of its keepalives.
+const SLOW_TRANSFER: Micros = 300 * MS;
+
 #[derive(Debug, Default)]
 struct Link {
+    /// The time that distance adds in this direction.
+    distance: Micros,
+    /// How many packets TCP has to repeat, which holds up those after them.
+    repeated_percent: u64,
+    /// When the last slow transfer ends.
+    transfers_until: Micros,
     bandwidth: Bandwidth,
     drops_large_until: Micros,
     /// The connection of the shards waits for a dropped packet until then.
@@ -57,6 +69,15 @@ struct Link {
     last_arrival: Micros,
     /// Loses about every second packet until then.
     spoiled_until: Micros,
+}
+
+/// What a broker knows about its links at one tick.
+#[derive(Debug)]
+pub(crate) struct Measured {
+    /// To the farthest broker.
+    pub(crate) round_trip_ms: u64,
+    /// The brokers to or from which a slow transfer makes progress.
+    pub(crate) transferring: Vec<usize>,
 }
 
 /// All directed links of a cluster.
@@ -91,7 +112,46 @@ impl Network {
         if size > MTU && now >= link.stuck_until {
             link.stuck_until = link.drops_large_until.min(now + RECONNECT);
         }
-        (now >= link.stuck_until).then(|| link.bandwidth.pass(size, now))
+        if now < link.stuck_until {
+            return None;
+        }
+        let began = link.bandwidth.pass(0, now);
+        let sent = link.bandwidth.pass(size, now);
+        if sent - began > SLOW_TRANSFER {
+            link.transfers_until = sent;
+        }
+        Some(sent + link.distance)
+    }
+
+    /// Puts two brokers into different regions.
+    #[cfg(test)]
+    pub(crate) fn separate(
+        &mut self,
+        one: usize,
+        other: usize,
+        round_trip: Micros,
+        loss_percent: u64,
+    ) {
+        for (from, to) in [(one, other), (other, one)] {
+            let link = self.link(from, to);
+            link.distance = round_trip / 2;
+            link.repeated_percent = loss_percent;
+        }
+    }
+
+    /// What a broker's connections measure.
+    pub(crate) fn measure(&self, broker: usize, now: Micros) -> Measured {
+        let link = |from: usize, to: usize| &self.links[from * self.count + to];
+        let is_transferring = |other: &usize| {
+            self.connects(broker, *other)
+                && now
+                    < link(broker, *other).transfers_until.max(link(*other, broker).transfers_until)
+        };
+        let distance = (0..self.count).map(|other| link(broker, other).distance).max();
+        Measured {
+            round_trip_ms: 2 * distance.unwrap_or(0) / MS,
+            transferring: (0..self.count).filter(is_transferring).collect(),
+        }
     }
 
     pub(crate) fn narrow(&mut self, links: &[(usize, usize)], rate: u64, until: Micros) {
@@ -122,7 +182,10 @@ impl Network {
         }
         let sent = now + random.range(delay.0, delay.1);
         let link = self.link(from, to);
-        let mut at = sent.max(link.clogged_until);
+        let mut at = (sent + link.distance).max(link.clogged_until);
+        while link.repeated_percent > 0 && random.chance(link.repeated_percent) {
+            at += LOSS_DETECTION + 2 * link.distance;
+        }
         if !reorders {
             at = at.max(link.last_arrival);
             link.last_arrival = at;
@@ -198,6 +261,7 @@ impl Network {
             link.bandwidth = Bandwidth::default();
             link.drops_large_until = 0;
             link.stuck_until = 0;
+            link.transfers_until = 0;
             link.last_arrival = link.last_arrival.min(now);
         }
     }

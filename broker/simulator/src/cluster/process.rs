@@ -34,6 +34,7 @@ use crate::checks::markers::Outgoing;
 use crate::checks::snapshot::Snapshots;
 use crate::cluster::calls::Outbox;
 use crate::cluster::journal::Journal;
+use crate::cluster::network::Measured;
 use crate::cluster::produce_requests::ProduceRequests;
 use crate::cluster::sync_meter::SyncMeter;
 use crate::workloads::request::{Answered, Produce};
@@ -52,7 +53,7 @@ const STALL_TIMEOUT_MS: u64 = 1_000;
 pub(crate) enum Input {
     /// Another broker's packet arrived.
     Packet(Route, Packet),
-    Tick,
+    Tick(Measured),
     /// A job's time is over.
     Job(u64),
     Journal,
@@ -264,7 +265,7 @@ impl Process {
         self.produces.set_time(now.mono_ms);
         match input {
             Input::Packet((from, _), packet) => self.handle_packet(from, packet, now),
-            Input::Tick => {
+            Input::Tick(measured) => {
                 // Far more often than a broker does, so that a run sees what it finds.
                 self.tick_count += 1;
                 let count = match self.scrubs_rarely {
@@ -273,6 +274,7 @@ impl Process {
                 };
                 (0..count).for_each(|_| self.shard.scrub());
                 self.report_status(now);
+                self.report_links(&measured);
                 let contacts = &self.contacts;
                 let heard = |peer, since| contacts.get(&peer).is_some_and(|at| *at >= since);
                 self.shard.handle_tick(now, &heard)
@@ -349,6 +351,18 @@ impl Process {
                 || self.meter.stall_time().as_millis() > STALL_TIMEOUT_MS.into(),
             ..BrokerStatus::default()
         });
+    }
+
+    fn report_links(&mut self, measured: &Measured) {
+        self.produces.set_round_trip(measured.round_trip_ms);
+        if let Some(control) = self.shard.control() {
+            control.handle_round_trip(measured.round_trip_ms);
+        }
+        for peer in self.contacts.keys() {
+            if measured.transferring.contains(&machine_of(peer.0)) {
+                self.shard.handle_transfer(*peer);
+            }
+        }
     }
 
     fn handle_packet(

@@ -7,6 +7,7 @@
 mod metadata;
 mod overload;
 mod partial_outage;
+mod regions;
 mod rollback;
 mod storage;
 

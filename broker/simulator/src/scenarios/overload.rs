@@ -22,7 +22,7 @@ fn heavy_load() -> Options {
 
 impl World {
     /// The time that a small record of a new producer takes.
-    fn probe_latency(&mut self, partition: u32) -> Micros {
+    pub(super) fn probe_latency(&mut self, partition: u32) -> Micros {
         let began = self.now;
         let usual = std::mem::replace(&mut self.options.load.record_size, (10, 10));
         let probe = self.clients.add_probe(key_of(partition));
@@ -70,6 +70,31 @@ fn overload_changes_no_leader_and_hardly_delays_a_quiet_producer() {
             let rate = (world.log_sizes(0).0 - size_before) * SECOND / DURATION;
             assert!((RATE * 9 / 10..RATE * 3 / 2).contains(&rate), "{limit:?}: {rate} B/s");
             assert_eq!(world.controller.rounds(), rounds, "{limit:?}");
+        });
+    }
+}
+
+#[test]
+#[ignore = "slow: only computes"]
+fn leader_with_a_much_slower_disk_or_much_narrower_links_hands_over_once() {
+    let lasts = 30 * SECOND;
+    for has_slow_disk in [true, false] {
+        run_scenario(&Options { partition_count: 1, ..heavy_load() }, |world| {
+            world.run_until(world.now + 2 * SECOND).unwrap();
+            let slow = world.leader(key_of(0)).unwrap();
+            let round = world.controller.rounds()[&key_of(0)];
+            world.strike(match has_slow_disk {
+                true => Fault::NarrowDisks { brokers: vec![slow], rate: 400_000, lasts },
+                false => {
+                    Fault::NarrowLinks { links: around(BROKER_COUNT, slow), rate: 10_000, lasts }
+                }
+            });
+            world.fault_count += 1;
+            world.run_until(world.now + 10 * SECOND).unwrap();
+            assert_ne!(world.leader(key_of(0)), Some(slow), "disk: {has_slow_disk}");
+            world.run_until(world.now + 3 * SECOND).unwrap();
+            assert!(world.probe_latency(0) < 100 * MS, "disk: {has_slow_disk}");
+            assert_eq!(world.controller.rounds()[&key_of(0)], round + 1, "disk: {has_slow_disk}");
         });
     }
 }

@@ -95,6 +95,18 @@ fn leader_stays_while_the_disks_of_both_followers_are_full() {
 }
 
 #[test]
+fn leader_stays_if_one_follower_is_down_and_the_disk_of_the_other_hangs_for_a_moment() {
+    let mut world = quiet_cluster(1, 3);
+    let leader = world.leader(key_of(0)).unwrap();
+    world.strike(Fault::Kill { broker: (leader + 1) % BROKER_COUNT, down: 4 * LIMIT });
+    assert_eq!(world.check_progress(), Ok(()));
+    let rounds = world.controller.rounds();
+    world.strike(Fault::HungDisk { broker: (leader + 2) % BROKER_COUNT, lasts: 4 * SECOND });
+    assert_eq!(world.check_progress(), Ok(()));
+    assert_eq!(world.controller.rounds(), rounds);
+}
+
+#[test]
 fn disks_that_hang_or_fill_together_change_no_leader() {
     let lasts = LIMIT + SECOND;
     for is_hung in [true, false] {
