@@ -13,6 +13,9 @@ type Row = [String; 2];
 /// Flags that several commands share, by their heading in the help.
 type CommonFlags = BTreeMap<String, Vec<Row>>;
 
+/// The flags that a group of commands has described so far, each with its first command.
+type Described = BTreeMap<Row, String>;
+
 /// The common flags that every command with a connection to a cluster takes.
 const IMPLIED: [&str; 2] = ["Connection", "Security"];
 
@@ -44,7 +47,9 @@ pub(crate) fn all() -> String {
     for (heading, rows) in &common {
         text += &format!("### {heading} flags\n\n{}", definitions(rows.clone()));
     }
-    text.extend(subcommands(&program).map(|command| section(command, "##", &common)));
+    text.extend(
+        subcommands(&program).map(|command| section(command, "##", &common, &mut Described::new())),
+    );
     text
 }
 
@@ -112,7 +117,11 @@ fn description(arg: &Arg) -> String {
     if arg.get_action().takes_values() {
         let values = arg.get_possible_values().into_iter();
         let values = values.filter(|it| !it.is_hide_set() && !arg.is_hide_possible_values_set());
-        note("Values", values.map(|it| it.get_name().to_owned()).collect());
+        let values = Vec::from_iter(values.map(|it| it.get_name().to_owned()));
+        let words = Vec::from_iter(help.split([' ', ',', ':', ';', '.']));
+        if !values.iter().all(|value| words.contains(&value.as_str())) {
+            note("Values", values);
+        }
         let defaults = arg.get_default_values().iter().filter(|_| !arg.is_hide_default_value_set());
         note("Default", defaults.map(|it| it.to_string_lossy().into_owned()).collect());
     }
@@ -160,21 +169,29 @@ fn long_name([names, _]: &Row) -> &str {
 }
 
 /// The section of a command, with those of its subcommands.
-fn section(command: &Command, level: &str, common: &CommonFlags) -> String {
+fn section(
+    command: &Command,
+    level: &str,
+    common: &CommonFlags,
+    described: &mut Described,
+) -> String {
     let mut text = format!("{level} synod {}\n\n", short_name(command));
     let aliases = codes(command.get_all_aliases());
     let aliases = if aliases.is_empty() { aliases } else { format!("Alias: {aliases}.") };
     text += &paragraph(&format!("{} {aliases}", about(command)));
     if !command.has_subcommands() {
-        text += &arguments(command, common);
+        text += &arguments(command, common, described);
     }
     text += &notes(command);
-    text.extend(subcommands(command).map(|it| section(it, &format!("{level}#"), common)));
+    text.extend(
+        subcommands(command).map(|it| section(it, &format!("{level}#"), common, described)),
+    );
     text
 }
 
-/// The command's own arguments, and the names of the common ones.
-fn arguments(command: &Command, common: &CommonFlags) -> String {
+/// The command's own arguments, and the names of the common ones and of those that an earlier
+/// command of its group has too.
+fn arguments(command: &Command, common: &CommonFlags, described: &mut Described) -> String {
     let mut own: Vec<Row> = rows(command).map(|(_, row)| row).collect();
     let mut also = Vec::new();
     for (heading, group) in common {
@@ -188,6 +205,18 @@ fn arguments(command: &Command, common: &CommonFlags) -> String {
                 also.push(format!("[{heading} flags](#{}-flags)", heading.to_lowercase()));
             }
         }
+    }
+    let mut as_before: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    own.retain(|row| {
+        let first = described.entry(row.clone()).or_insert_with(|| short_name(command).into());
+        let is_repeated = row[0].starts_with("`-") && first != short_name(command);
+        if is_repeated {
+            as_before.entry(first.clone()).or_default().push(long_name(row).into());
+        }
+        !is_repeated
+    });
+    for (first, names) in as_before {
+        also.push(format!("{} as for `{first}`", codes(names)));
     }
     let mut text = usage(command) + &definitions(own);
     if !also.is_empty() {
