@@ -148,14 +148,10 @@ impl Shard {
     /// Reports the partitions in use that wait for this broker's disk or links.
     pub(super) fn report_slow_leaders(&mut self) {
         let has_slow_disk = self.effects.disk_speed.end_period();
-        let is_understood = self.reconciler.image().has_level(DEFAULTS_LEVEL);
-        if !is_understood || !self.leadership.reporting_slow.is_free() {
-            return;
-        }
-        let slow = self.partitions.active().filter_map(|partition| {
+        let slow = self.partitions.active_mut().filter_map(|partition| {
             let round = partition.view().leading_round()?;
             let key = partition.key();
-            let is_slow = has_slow_disk || partition.has_slow_links(&self.effects);
+            let is_slow = partition.check_links(&self.effects) || has_slow_disk;
             is_slow.then_some(LedPartition {
                 topic: TopicId::of(key),
                 partition: key.partition,
@@ -163,7 +159,8 @@ impl Shard {
             })
         });
         let partitions = Vec::from_iter(slow.take(LEADERSHIP_REQUEST_PARTITIONS));
-        if !partitions.is_empty() {
+        let is_understood = self.reconciler.image().has_level(DEFAULTS_LEVEL);
+        if !partitions.is_empty() && is_understood && self.leadership.reporting_slow.is_free() {
             let ask = Ask::ReportSlow(SlowLeader { broker: self.place.broker, partitions });
             self.outputs.requests.push(self.leadership.reporting_slow.request(ask));
         }

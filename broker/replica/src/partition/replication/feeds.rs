@@ -18,6 +18,8 @@ pub(crate) struct Feeds {
     /// Counts the cold reads, so that lagging followers take turns with them.
     pub(super) read_count: usize,
     pub(super) timed: Option<TimedBatch>,
+    /// The log's end at the last two checks of its [speed](super::speed), the older first.
+    pub(super) period_ends: [u64; 2],
 }
 
 #[derive(Debug)]
@@ -33,6 +35,7 @@ impl Feeds {
     pub(crate) fn clear(&mut self) {
         self.followers.clear();
         self.timed = None;
+        self.period_ends = [0; 2];
     }
 
     fn of(&mut self, node: NodeId) -> &mut Feed {

@@ -13,9 +13,6 @@ const SLOW_FACTOR: u64 = 3;
 /// A verdict holds for this many periods without samples, as a very slow disk gives few.
 const VERDICT_PERIODS: u32 = 3;
 
-/// A leader's links are slow if a batch is undecided for this long because of them.
-const SLOW_TRANSFER_MS: u64 = 2_000;
-
 /// The batch that a leader is timing.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TimedBatch {
@@ -82,13 +79,15 @@ impl Partition {
         }
     }
 
-    /// Whether a batch has long been undecided, because it is still on its way to the followers.
-    pub(crate) fn has_slow_links(&self, effects: &Effects) -> bool {
-        let is_late = |batch: TimedBatch| {
-            batch.decided_ms.is_none()
-                && effects.windows.now_ms >= batch.began_ms + SLOW_TRANSFER_MS
-        };
-        self.timed_batch().is_some_and(is_late)
+    /// Ends a period. Returns whether a batch from two periods ago is undecided, because it is
+    /// still on its way to the followers.
+    pub(crate) fn check_links(&mut self, effects: &Effects) -> bool {
+        if !self.is_timed() {
+            return false;
+        }
+        let [older_end, newer_end] = self.transit.feeds.period_ends;
+        self.transit.feeds.period_ends = [newer_end, self.log.end()];
+        self.replica.decided_end() < older_end
             && self.followers().iter().any(|node| effects.windows.is_transferring(*node))
     }
 
