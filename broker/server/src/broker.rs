@@ -299,6 +299,10 @@ impl Broker {
         self.parts.contacts.round_trip(NodeId(other.0))
     }
 
+    pub(crate) fn longest_round_trip_ms(&self) -> u64 {
+        self.parts.contacts.longest_round_trip_ms()
+    }
+
     /// When the last heartbeat of a broker arrived, if the two exchange heartbeats.
     pub(crate) fn last_heard(&self, other: BrokerId) -> Option<std::time::Instant> {
         self.parts.contacts.last_heard(other)

@@ -10,9 +10,13 @@ use crate::limits::{
     CLIENT_MOVE_TIME, HAND_OVER_TIME_PER_PARTITION, HAND_OVER_TIMEOUT, MAX_HAND_OVER_TIMEOUT,
 };
 use synod_cluster::controller::request::ShutDown;
+use synod_cluster::limits::MAX_ROUND_TRIP_MS;
 
 /// Least time between two looks at whether the next leaders are there.
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
+
+/// To ask the controller, decide its records and spread them, and for a promise and an adoption.
+const ROUND_TRIP_COUNT: u64 = 5;
 
 /// Has the controller move this broker's leaderships to others, so that clients find the next
 /// leader at once instead of missing one until the silence is noticed. Waits a moment at most:
@@ -22,7 +26,7 @@ pub(super) async fn hand_over(broker: &Broker) {
         return;
     }
     let led = led_with_others(broker);
-    let deadline = Instant::now() + timeout(led.len());
+    let deadline = Instant::now() + timeout(led.len(), broker.longest_round_trip_ms());
     let request = ShutDown { broker: broker.id(), incarnation: broker.incarnation() };
     match timeout_at(deadline, broker.controller().shut_down(request)).await {
         Ok(Ok(())) => {}
@@ -50,9 +54,10 @@ pub(super) async fn hand_over(broker: &Broker) {
     }
 }
 
-fn timeout(partition_count: usize) -> Duration {
+fn timeout(partition_count: usize, round_trip_ms: u64) -> Duration {
     let count = u32::try_from(partition_count).unwrap_or(u32::MAX);
-    (HAND_OVER_TIMEOUT + HAND_OVER_TIME_PER_PARTITION * count).min(MAX_HAND_OVER_TIMEOUT)
+    let ways = Duration::from_millis(ROUND_TRIP_COUNT * round_trip_ms.min(MAX_ROUND_TRIP_MS));
+    (HAND_OVER_TIMEOUT + ways + HAND_OVER_TIME_PER_PARTITION * count).min(MAX_HAND_OVER_TIMEOUT)
 }
 
 /// The partitions that this broker leads and others have replicas of.
