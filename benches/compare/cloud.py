@@ -20,90 +20,32 @@ from pathlib import Path
 from typing import Any
 
 import machine
-import serve
-from java_client import (
-    HERE,
-    Case,
-    Client,
-    System,
-    kafka_jars,
-    named_binary,
-    progress,
-    start_cluster,
-    systems,
-)
+from java_client import HERE, Case, Client, kafka_jars, named_binary, progress, systems
+from trio import Place, Software, Trio
 from volume import Limits, Volume, run, start_hardware
 
 ONE_WAY_US = 500
 
-KAFKA_SETTINGS = """\
-process.roles=broker,controller
-inter.broker.listener.name=PEERS
-controller.listener.names=CONTROLLER
-listener.security.protocol.map=CLIENTS:PLAINTEXT,PEERS:PLAINTEXT,CONTROLLER:PLAINTEXT
-log.segment.delete.delay.ms=1000
-log.retention.check.interval.ms=10000
-default.replication.factor=3
-min.insync.replicas=2
-"""
+
+def local(port: int) -> str:
+    return f"127.0.0.1:{port}"
 
 
-class Zones:
-    """Three brokers of Synod, or of Kafka if there is no `binary`."""
+class Zones(Trio):
+    """Each broker is on one of `volumes`, behind a proxy that delays the other brokers' traffic."""
 
-    def __init__(
-        self,
-        stack: ExitStack,
-        volumes: list[Volume],
-        name: str,
-        binary: Path | None,
-        variables: dict[str, str],
-    ):
-        self.volumes, work = volumes, volumes[0].path.parent
-        self.data = [it.path / "data" for it in volumes]
-        for path in self.data:
-            stack.callback(shutil.rmtree, path, ignore_errors=True)
-        self.cluster: Any = start_cluster(stack, systems.System, name, work)
-        self.system, ports = System(name, self.cluster), systems.free_ports(12)
-        addresses = [f"127.0.0.1:{it}" for it in ports]
-        self.clients, self.proxies, self.peers, self.voters = (addresses[it::4] for it in range(4))
-        self.cluster.bootstrap, self.cluster.brokers = ",".join(self.clients), 3
-        for proxy, peer in zip(ports[1::4], ports[2::4], strict=True):
+    def __init__(self, stack: ExitStack, volumes: list[Volume], software: Software) -> None:
+        self.volumes = volumes
+        work = volumes[0].path.parent
+        ports = iter(systems.free_ports(12))
+        places = []
+        for volume in volumes:
+            client, peer, proxy, voter = (next(ports) for _ in range(4))
             start_hardware(stack, work, "delay", proxy, peer, ONE_WAY_US)
-        self.commands = [self.synod(it, binary) if binary else self.kafka(it) for it in range(3)]
-        self.environment = serve.environment(binary) | variables if binary else None
-        self.ready = "synod ready" if binary else "Kafka Server started"
-        self.start(0, 1, 2)
-
-    def synod(self, node: int, binary: Path) -> list[Any]:
-        members = ",".join(f"{id}@{it}" for id, it in enumerate(self.proxies))
-        line = f"serve --node-id {node} --cluster {members} --listen {self.clients[node]}"
-        line += f" --peer-listen {self.peers[node]} --set peer_advertise={self.proxies[node]}"
-        return [binary, *line.split(), "--http-listen=127.0.0.1:0", "--data-dir", self.data[node]]
-
-    def kafka(self, node: int) -> list[Any]:
-        path, listeners = (
-            self.cluster.directory / str(node),
-            f"CLIENTS://{self.clients[node]},PEERS",
-        )
-        voters = ",".join(f"{id}@{it}" for id, it in enumerate(self.voters))
-        path.write_text(
-            f"{KAFKA_SETTINGS}node.id={node}\nlog.dirs={self.data[node]}\n"
-            f"listeners={listeners}://{self.peers[node]},CONTROLLER://{self.voters[node]}\n"
-            f"advertised.listeners={listeners}://{self.proxies[node]}\n"
-            f"controller.quorum.voters={voters}\n"
-        )
-        logging = f"-Dlog4j2.configurationFile=file:{HERE}/log4j2.properties"
-        java = ["java", *systems.KAFKA_JVM, logging, "-cp", f"{kafka_jars()}/*"]
-        run(*java, "kafka.tools.StorageTool", "format", "-t", "4L6g3nShT-eMCtK--X86sw", "-c", path)
-        return [*java, "kafka.Kafka", path]
-
-    def start(self, *nodes: int) -> None:
-        for node in nodes:
-            self.cluster.spawn(node, self.commands[node], env=self.environment)
-        self.cluster.wait_for(
-            "start", lambda: all(self.ready in self.cluster.text(it) for it in nodes)
-        )
+            data = volume.path / "data"
+            places.append(Place(data, local(client), local(peer), local(proxy), local(voter)))
+            stack.callback(shutil.rmtree, data, ignore_errors=True)
+        super().__init__(stack, work, places, software)
 
     def counters(self) -> list[float]:
         """The time, and each volume's mean of bytes, operations and dirty bytes."""
@@ -191,10 +133,10 @@ class Comparison:
         return figures
 
     def run(self, name: str, binary: Path | None, variables: dict[str, str]) -> None:
-        if self.options.shards:
+        if binary and self.options.shards:
             variables = variables | {"SYNOD_SHARDS": str(self.options.shards)}
         with ExitStack() as stack:
-            zones = Zones(stack, self.volumes, name, binary, variables)
+            zones = Zones(stack, self.volumes, Software(name, binary, variables))
             warm = min(self.options.warm, 4) if binary else self.options.warm
             progress(f"warming {name} for {warm} s")
             rate = int(self.limits.bytes_per_second / 2 / 1024)

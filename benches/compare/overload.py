@@ -23,6 +23,7 @@ from typing import Any
 
 from cloud import Zones
 from java_client import ROOT, Case, Client, kafka_jars, named_binary
+from trio import Software
 from volume import Limits, Volume, run
 
 Figures = dict[str, float]
@@ -248,7 +249,8 @@ def main() -> None:
         volumes = [Volume(hardware, Path(work) / f"volume-{it}", limits) for it in range(3)]
         for name, binary in [("kafka", None)] * options.kafka + options.synod:
             with ExitStack() as stack:
-                trials = Trials(Zones(stack, volumes, name, binary, variables), limits, options)
+                software = Software(name, binary, variables if binary else {})
+                trials = Trials(Zones(stack, volumes, software), limits, options)
                 for number, case in enumerate(options.cases):
                     figures = getattr(trials, case)(f"load-{number}")
                     figures = {key: round(value, 2) for key, value in figures.items()}
