@@ -4,6 +4,7 @@ import java.lang.management.ManagementFactory;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
@@ -20,13 +21,14 @@ import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.errors.InvalidReplicaAssignmentException;
 import org.apache.kafka.common.errors.InvalidReplicationFactorException;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /**
- * The load of java_client.py: Kafka's Java client, with no setting but the bootstrap servers. One
- * JVM serves all runs, so that the client stays warm.
+ * The load of java_client.py: Kafka's Java client, with no setting but the bootstrap servers and
+ * the options that start with "producer.". One JVM serves all runs, so that the client stays warm.
  *
  * <p>Reads one command per line and prints one line of JSON for each. A run is three commands, so
  * that the caller can read its counters between them:
@@ -44,8 +46,10 @@ public final class JavaLoad {
 
     static final long TIMEOUT = 60 * SECOND;
     private static final Duration POLL = Duration.ofMillis(50);
+    private static final String PRODUCER = "producer.";
 
     private final Map<String, Object> config;
+    private final Map<String, Object> producerConfig;
     private final Admin admin;
     private final String topic;
     private final int partitions;
@@ -106,6 +110,12 @@ public final class JavaLoad {
 
     private JavaLoad(Map<String, String> options) throws Exception {
         config = Map.of("bootstrap.servers", options.get("bootstrap"));
+        producerConfig = new HashMap<>(config);
+        for (var option : options.entrySet()) {
+            if (option.getKey().startsWith(PRODUCER)) {
+                producerConfig.put(option.getKey().substring(PRODUCER.length()), option.getValue());
+            }
+        }
         topic = options.get("topic");
         partitions = Integer.parseInt(options.get("partitions"));
         size = Integer.parseInt(options.get("size"));
@@ -114,14 +124,27 @@ public final class JavaLoad {
         duration = (long) (Double.parseDouble(options.get("seconds")) * SECOND);
         rampUp = (long) (Double.parseDouble(options.getOrDefault("ramp_up", "1")) * SECOND);
         admin = Admin.create(config);
-        short replicas = Short.parseShort(options.get("replicas"));
-        createTopic(admin, new NewTopic(topic, partitions, replicas));
+        createTopic(admin, newTopic(options));
         while (producers.size() < Integer.parseInt(options.get("producers"))) {
             producers.add(new Producer());
         }
         while (consumers.size() < Integer.parseInt(options.get("consumers"))) {
             consumers.add(new Consumer());
         }
+    }
+
+    /** An assignment such as 0,1,2 puts each partition on these brokers, and the first leads. */
+    private NewTopic newTopic(Map<String, String> options) {
+        String assignment = options.get("assignment");
+        if (assignment == null) {
+            return new NewTopic(topic, partitions, Short.parseShort(options.get("replicas")));
+        }
+        var brokers = Arrays.stream(assignment.split(",")).map(Integer::valueOf).toList();
+        var replicas = new HashMap<Integer, List<Integer>>();
+        for (int partition = 0; partition < partitions; partition++) {
+            replicas.put(partition, brokers);
+        }
+        return new NewTopic(topic, replicas);
     }
 
     /** Retries while a new cluster's brokers are still registering. */
@@ -132,7 +155,9 @@ public final class JavaLoad {
                 admin.createTopics(List.of(topic)).all().get();
                 return;
             } catch (ExecutionException error) {
-                boolean retriable = error.getCause() instanceof InvalidReplicationFactorException;
+                boolean retriable =
+                        error.getCause() instanceof InvalidReplicationFactorException
+                                || error.getCause() instanceof InvalidReplicaAssignmentException;
                 if (!retriable || System.nanoTime() > deadline) {
                     throw error;
                 }
@@ -177,13 +202,14 @@ public final class JavaLoad {
         return String.format(
                 Locale.ROOT,
                 "{\"records\": %d, \"megabytes_per_second\": %.3f,"
-                        + " \"ack_p50_ms\": %s, \"ack_p99_ms\": %s,"
+                        + " \"ack_p50_ms\": %s, \"ack_p99_ms\": %s, \"ack_max_ms\": %s,"
                         + " \"end_to_end_p50_ms\": %s, \"end_to_end_p99_ms\": %s,"
                         + " \"client_jit_cores\": %.3f}",
                 total,
                 recordsPerNanosecond * SECOND * size / 1e6,
                 ack.milliseconds(0.5),
                 ack.milliseconds(0.99),
+                ack.milliseconds(1),
                 endToEnd.milliseconds(0.5),
                 endToEnd.milliseconds(0.99),
                 compiledMs * 1e6 / (System.nanoTime() - begin + rampUp));
@@ -197,7 +223,8 @@ public final class JavaLoad {
     /** Sends records that start with the time at which they were due. */
     private final class Producer extends Thread {
         private final KafkaProducer<byte[], byte[]> client =
-                new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer());
+                new KafkaProducer<>(
+                        producerConfig, new ByteArraySerializer(), new ByteArraySerializer());
 
         // Written by the client's network thread, and read after close() has joined that thread.
         final Histogram latency = new Histogram();

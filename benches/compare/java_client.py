@@ -145,13 +145,20 @@ def progress(text: str) -> None:
 class Client:
     """The JVM that runs the class `main` of this directory, with the jars in `libraries`."""
 
-    def __init__(self, stack: ExitStack, main: str, libraries: list[Path], work: Path) -> None:
+    def __init__(
+        self,
+        stack: ExitStack,
+        main: str,
+        libraries: list[Path],
+        work: Path,
+        launcher: tuple[str, ...] = (),
+    ) -> None:
         classes = ["-cp", ":".join([*(f"{it}/*" for it in libraries), str(work)])]
         sources = ["-sourcepath", str(HERE), str(HERE / f"{main}.java")]
         subprocess.run(["javac", "-proc:none", *classes, "-d", str(work), *sources], check=True)
         heap = ["-Xms2g", "-Xmx2g", "-XX:+AlwaysPreTouch", "-XX:+UseParallelGC"]
         self.process = subprocess.Popen(
-            ["java", *heap, "-Dlog4j2.level=OFF", *classes, main],
+            [*launcher, "java", *heap, "-Dlog4j2.level=OFF", *classes, main],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             bufsize=0,

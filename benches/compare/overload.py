@@ -58,6 +58,7 @@ class Producer:
         self.failure_count = 0
         self.acknowledged = threading.Event()
         self.stop = threading.Event()
+        self.is_abandoned = False
 
     def note_delivery(self, error: Any, message: Any) -> None:
         if error:
@@ -65,6 +66,11 @@ class Producer:
         else:
             self.latencies.append(message.latency())
             self.acknowledged.set()
+
+    def abandon(self) -> None:
+        """Stops without waiting for the records in the client's queue."""
+        self.is_abandoned = True
+        self.stop.set()
 
     def run(self) -> None:
         due = time.monotonic()
@@ -76,6 +82,8 @@ class Producer:
                     key = os.urandom(4)
                     self.client.produce(self.topic, self.value, key, on_delivery=self.note_delivery)
             self.client.poll(0)
+        if self.is_abandoned:
+            self.client.purge()
         self.client.flush()
 
 

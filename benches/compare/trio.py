@@ -73,7 +73,7 @@ class Trio:
         members = ",".join(f"{id}@{it.advertised}" for id, it in enumerate(self.places))
         line = f"serve --node-id {node} --cluster {members} --listen {place.client}"
         line += f" --peer-listen {place.peer} --set peer_advertise={place.advertised}"
-        line += f" --http-listen=127.0.0.1:0"
+        line += f" --set rack=rack-{node} --http-listen=127.0.0.1:0"
         return [binary, *line.split(), "--data-dir", place.data]
 
     def kafka(self, node: int, settings: dict[str, str]) -> list[Any]:

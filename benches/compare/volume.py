@@ -24,7 +24,9 @@ def run(*command: object) -> str:
     return subprocess.check_output([str(it) for it in command], text=True).strip()
 
 
-def start_hardware(stack: ExitStack, work: Path, name: str, *arguments: object) -> None:
+def start_hardware(
+    stack: ExitStack, work: Path, name: str, *arguments: object
+) -> subprocess.Popen[bytes]:
     """Starts a C program of this directory, at a high priority since it stands for hardware."""
     if not (work / name).exists():
         run("cc", "-O2", "-o", work / name, Path(__file__).with_name(f"{name}.c"), "-lm")
@@ -35,6 +37,7 @@ def start_hardware(stack: ExitStack, work: Path, name: str, *arguments: object) 
     stack.callback(process.kill)
     assert process.stdout
     process.stdout.read()
+    return process
 
 
 class Volume:
