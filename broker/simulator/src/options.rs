@@ -3,7 +3,7 @@
 use synod_log::random::Random;
 
 use crate::agenda::{MS, Micros, SECOND};
-use crate::cluster::network::Weather;
+use crate::cluster::network::{REGION_COUNT, Weather};
 use crate::faults::plan::FaultKind;
 use crate::workloads::flags::Workload;
 
@@ -153,6 +153,23 @@ impl Options {
             replica_count,
             load: Load { producer_count: 1, pause: (30 * MS, 100 * MS), ..self.load },
             tuning: Tuning { min_in_sync, ..self.tuning },
+            ..self
+        }
+    }
+
+    /// The same with a broker in each region, and the time that distance takes. Half of the seeds
+    /// have no fault.
+    pub(crate) fn across_regions(self, seed: u64) -> Options {
+        let broker_count = self.broker_count.max(REGION_COUNT);
+        Options {
+            broker_count,
+            founder_count: broker_count,
+            replica_count: self.replica_count.max(REGION_COUNT),
+            horizon: 3 * self.horizon,
+            fault_interval: 3 * self.fault_interval,
+            weather: Weather::FAIR,
+            load: Load { pause: (30 * MS, 100 * MS), ..self.load },
+            faults: if seed.is_multiple_of(2) { Vec::new() } else { self.faults },
             ..self
         }
     }

@@ -86,6 +86,9 @@ impl Run {
         }
         // Third-party producers retry for longer than such brokers remember them.
         drawn.forgets_producers &= !workload.third_party;
+        if workload.regions {
+            drawn = drawn.across_regions(self.seed);
+        }
         if workload.moves { drawn.moving(self.seed) } else { drawn }
     }
 

@@ -63,6 +63,12 @@ fn safety_does_not_need_the_controller_to_be_right() {
 
 #[test]
 #[ignore = "slow: only computes"]
+fn across_regions_every_operation_ends_and_only_a_fault_changes_a_leader() {
+    sweep(|_| Workload { regions: true, transacts: true, kv: true, ..Workload::GOVERNED });
+}
+
+#[test]
+#[ignore = "slow: only computes"]
 fn transactions_are_whole_whatever_fails() {
     sweep(|_| Workload { transacts: true, ..Workload::MOVING });
 }

@@ -115,7 +115,7 @@ impl World {
         let mut world = World {
             now: 0,
             agenda: Agenda::default(),
-            network: Network::new(count, options.weather),
+            network: Network::of(&options),
             clients: Clients::new(&options, &mut random),
             admin: Admin::default(),
             groups: Groups::default(),
@@ -124,7 +124,7 @@ impl World {
             compaction: Compaction::new(seed),
             kv: Kv::new(seed),
             schemas: Schemas::new(seed),
-            queues: Queues::new(seed),
+            queues: Queues::new(seed, options.workload.regions),
             scheduled: Scheduled::new(seed),
             mirror: Mirror::new(seed, options.horizon),
             archive: Archive::new(seed),

@@ -26,6 +26,9 @@ const PROBE_LIMIT: Micros = 2 * SECOND;
 /// to catch up.
 const REPAIR_LIMIT: Micros = 10 * SECOND;
 
+/// What both take longer across regions: fifteen of the longest round trips.
+const DISTANCE_LIMIT: Micros = 3 * SECOND;
+
 /// All replicas are equal after this long, once it is known what is corrupt.
 const EQUAL_LIMIT: Micros = 60 * SECOND;
 
@@ -109,7 +112,8 @@ impl World {
             // A topic may have to be restored first.
             let takes_longer = corrupted || awaits_more || self.options.workload.undeletes;
             let limit = if takes_longer { REPAIR_LIMIT } else { PROBE_LIMIT };
-            demand(NAME_PROBE, since <= limit, || self.describe())?;
+            let distance = if self.options.workload.regions { DISTANCE_LIMIT } else { 0 };
+            demand(NAME_PROBE, since <= limit + distance, || self.describe())?;
             // Who lags catches up only where the load leaves capacity, and a majority that keeps up
             // lets it go on.
             self.clients.quiet |= since > PROBE_LIMIT;

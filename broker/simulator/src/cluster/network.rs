@@ -4,6 +4,7 @@
 use crate::agenda::{MS, Micros, SECOND};
 use crate::cluster::bandwidth::Bandwidth;
 use crate::cluster::process::Packet;
+use crate::options::Options;
 use synod_log::random::Random;
 use synod_replica::messages::ControlMessage;
 use synod_server::simulation::Tunnel;
@@ -31,6 +32,12 @@ impl Weather {
         reorders: false,
     };
 }
+
+pub(crate) const REGION_COUNT: usize = 3;
+
+/// Two regions, and the round trip between them.
+pub(crate) const ROUND_TRIPS: [(usize, usize, Micros); 3] =
+    [(0, 1, 70 * MS), (1, 2, 140 * MS), (0, 2, 200 * MS)];
 
 /// What a spoiled link loses.
 const SPOILED_LOSS_PERCENT: u64 = 50;
@@ -123,8 +130,26 @@ impl Network {
         Some(sent + link.distance)
     }
 
+    pub(crate) fn of(options: &Options) -> Network {
+        let mut network = Network::new(options.broker_count, options.weather);
+        if options.workload.regions {
+            network.spread_over_regions();
+        }
+        network
+    }
+
+    /// Puts the brokers into the regions in turn. One packet in a hundred is lost between them.
+    fn spread_over_regions(&mut self) {
+        for (one_region, other_region, round_trip) in ROUND_TRIPS {
+            for one in (one_region..self.count).step_by(REGION_COUNT) {
+                for other in (other_region..self.count).step_by(REGION_COUNT) {
+                    self.separate(one, other, round_trip, 1);
+                }
+            }
+        }
+    }
+
     /// Puts two brokers into different regions.
-    #[cfg(test)]
     pub(crate) fn separate(
         &mut self,
         one: usize,

@@ -2,6 +2,7 @@
 
 use super::run_scenario;
 use crate::agenda::{MS, SECOND};
+use crate::cluster::network::ROUND_TRIPS;
 use crate::faults::plan::{Fault, around};
 use crate::options::Options;
 use crate::workloads::clients::key_of;
@@ -19,9 +20,9 @@ fn light_load() -> Options {
 
 impl World {
     /// Moves the brokers apart in steps, as no real distance appears from one packet to the next.
-    fn spread_over_regions(&mut self, loss_percent: u64) {
+    fn move_apart(&mut self, loss_percent: u64) {
         self.run_until(self.now + 2 * SECOND).unwrap();
-        for (one, other, round_trip) in [(0, 1, 70 * MS), (1, 2, 140 * MS), (0, 2, 200 * MS)] {
+        for (one, other, round_trip) in ROUND_TRIPS {
             self.network.separate(one, other, round_trip, loss_percent);
             self.run_until(self.now + SECOND).unwrap();
         }
@@ -38,7 +39,7 @@ impl World {
 fn far_followers_stay_in_sync_under_load_and_only_the_nearest_delays_a_producer() {
     run_scenario(&light_load(), |world| {
         let rounds = world.controller.rounds();
-        world.spread_over_regions(0);
+        world.move_apart(0);
         for partition in 0..world.options.partition_count as u32 {
             let nearest = [70 * MS, 70 * MS, 140 * MS][world.leader(key_of(partition)).unwrap()];
             // The other follower is at least 60 ms farther.
@@ -57,7 +58,7 @@ fn packet_loss_between_regions_changes_no_leader() {
     options.load.pause = (200 * MS, 400 * MS);
     run_scenario(&options, |world| {
         let rounds = world.controller.rounds();
-        world.spread_over_regions(1);
+        world.move_apart(1);
         world.run_until(world.now + 60 * SECOND).unwrap();
         assert_eq!(world.controller.rounds(), rounds);
     });
@@ -67,7 +68,7 @@ fn packet_loss_between_regions_changes_no_leader() {
 fn batch_that_needs_five_seconds_on_the_link_is_written_and_changes_no_leader() {
     run_scenario(&Options::calm(BROKER_COUNT, BROKER_COUNT), |world| {
         let rounds = world.controller.rounds();
-        world.spread_over_regions(0);
+        world.move_apart(0);
         let links = (0..BROKER_COUNT).flat_map(|broker| around(BROKER_COUNT, broker)).collect();
         world.strike(Fault::NarrowLinks { links, rate: 10_000, lasts: 30 * SECOND });
         let usual = std::mem::replace(&mut world.options.load.record_size, (50_000, 50_000));

@@ -43,6 +43,9 @@ pub(crate) struct Workload {
     /// Tier topics, and make and restore backups, with a faulty object store.
     #[arg(long)]
     pub(crate) archives: bool,
+    /// Spread the brokers over three distant regions with packet loss, with the real controller.
+    #[arg(long)]
+    pub(crate) regions: bool,
     /// Brokers join and leave, and replicas and voters are reassigned.
     #[arg(
         long = "still",
@@ -68,6 +71,7 @@ impl Workload {
         mirrors: false,
         undeletes: false,
         archives: false,
+        regions: false,
         moves: false,
     };
 
@@ -96,6 +100,8 @@ impl Workload {
             Workload { undeletes: true, queues: true, scheduled: true, ..base },
             Workload { archives: true, transacts: true, ..base },
             Workload { archives: true, queues: true, compacts: true, ..base },
+            Workload { regions: true, transacts: true, kv: true, moves: false, ..base },
+            Workload { regions: true, archives: true, queues: true, ..base },
         ]
     }
 
@@ -121,6 +127,7 @@ impl fmt::Display for Workload {
             (self.mirrors, "mirrors"),
             (self.undeletes, "undeletes"),
             (self.archives, "archives"),
+            (self.regions, "regions"),
             (!self.moves, "still"),
         ];
         flags.iter().filter(|(is_set, _)| *is_set).try_for_each(|(_, name)| write!(f, " --{name}"))

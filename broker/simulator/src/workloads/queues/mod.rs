@@ -62,11 +62,15 @@ pub(crate) struct Queues {
     /// Until then the dead-letter topic is missing.
     dead_topic_due: Micros,
     member_count: u64,
+    /// The factor of the clients' own times. Across regions, a delivery takes longer than a lock or
+    /// a timeout for one site, and the workers finish only a few jobs a second.
+    slowness: u64,
     random: Random,
 }
 
 impl Queues {
-    pub(crate) fn new(seed: u64) -> Queues {
+    pub(crate) fn new(seed: u64, is_across_regions: bool) -> Queues {
+        let slowness = if is_across_regions { 10 } else { 1 };
         let mut random = Random::of(seed, 20);
         let group = |index| {
             let has_dead_letters = random.chance(75);
@@ -77,19 +81,24 @@ impl Queues {
                 has_dead_letters,
                 // Without dead letters, a record that ran out of deliveries would look lost.
                 delivery_limit: if has_dead_letters { random.pick(&[2, 3, 5]) } else { 200 },
-                lock: random.pick(&[100, 300]) * MS,
+                lock: random.pick(&[100, 300]) * slowness * MS,
                 backoff: random.pick(&[0, 0, 40]) * MS,
                 max_locks: random.pick(&[5, 100, 2_000]),
             }
         };
         Queues {
-            writers: KeyWriters::new(Random::of(seed, 21), u64::from(NAMED_KEYS) + 2, 100 * MS),
+            writers: KeyWriters::new(
+                Random::of(seed, 21),
+                u64::from(NAMED_KEYS) + 2,
+                100 * slowness * MS,
+            ),
             groups: (0..GROUPS).map(group).collect(),
             workers: Vec::new(),
             receivers: Vec::new(),
             message_count: 0,
             dead_topic_due: random.pick(&[0, 0, 2_000]) * MS,
             member_count: 0,
+            slowness,
             random,
         }
     }

@@ -125,10 +125,11 @@ impl World {
         doing: Doing,
     ) -> Result<Doing, Violation> {
         let waited = self.now - self.queues.workers[index].sent.0;
+        let timeout = TIMEOUT * self.queues.slowness;
         Ok(match doing {
             Doing::Nothing => self.fetch_jobs(index, session),
             Doing::Fetching(fetch, response) => match response.try_recv().map(|mut it| it.pop()) {
-                Err(TryRecvError::Empty) if waited < TIMEOUT => {
+                Err(TryRecvError::Empty) if waited < timeout => {
                     // The server does this, and a paused one does not.
                     if waited > MAX_WAIT && self.machines[session.broker].paused_until <= self.now {
                         fetch.close();
@@ -144,7 +145,7 @@ impl World {
             },
             Doing::Working(jobs) => self.process_jobs(index, session, jobs),
             Doing::Acknowledging(acks, jobs, response) => match response.try_recv() {
-                Err(TryRecvError::Empty) if waited < TIMEOUT => {
+                Err(TryRecvError::Empty) if waited < timeout => {
                     Doing::Acknowledging(acks, jobs, response)
                 }
                 Ok(result @ (Ok(()) | Err(QueueError::InvalidRecordState))) => {
