@@ -11,6 +11,7 @@ mod judge;
 mod outages;
 mod progress;
 mod queue;
+mod regions;
 mod register;
 mod routes;
 mod schedule;
@@ -77,6 +78,20 @@ fn pace_ms() -> u64 {
     variable("TEST_COMBINED_PACE_MS", 40)
 }
 
+/// What a run does to the cluster under its workloads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Trial {
+    Faults,
+    Regions,
+}
+
+#[test]
+#[ignore = "long"]
+fn real_clients_work_across_regions_through_a_rolling_restart_and_a_reassignment() {
+    CLIENTS.iter().for_each(|client| client.install());
+    assert_eq!(failure_of(1, Trial::Regions), None);
+}
+
 #[test]
 #[ignore = "interop"]
 fn guarantees_hold_for_real_clients_through_faults_and_membership_changes() {
@@ -92,7 +107,8 @@ fn guarantees_hold_for_real_clients_through_faults_and_membership_changes() {
                 }
             });
         }
-        let failures = (first..first + runs).filter_map(failure_of).collect();
+        let failures = (first..first + runs).filter_map(|seed| failure_of(seed, Trial::Faults));
+        let failures = failures.collect();
         is_done.store(true, Ordering::Relaxed);
         failures
     });
@@ -100,12 +116,13 @@ fn guarantees_hold_for_real_clients_through_faults_and_membership_changes() {
 }
 
 /// Prints one line that begins with `RUN`. A failed run does not end the series.
-fn failure_of(seed: u64) -> Option<String> {
+fn failure_of(seed: u64, trial: Trial) -> Option<String> {
     println!("TEST_LIVE_SEED={seed}");
     let started = Instant::now();
     let outcome = thread::spawn(move || {
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
-        runtime.worker_threads(1).enable_all().build().expect("a runtime").block_on(run(seed))
+        let runtime = runtime.worker_threads(1).enable_all().build().expect("a runtime");
+        runtime.block_on(run(seed, trial))
     });
     let outcome = outcome.join();
     let summary = outcome.as_ref().map_or("FAILED", String::as_str);
@@ -115,18 +132,14 @@ fn failure_of(seed: u64) -> Option<String> {
     Some(format!("TEST_LIVE_SEED={seed} failed: {}", cause.unwrap_or_default()))
 }
 
-async fn run(seed: u64) -> String {
+async fn run(seed: u64, trial: Trial) -> String {
     let store = tempfile::tempdir().expect("a directory");
     let url = format!("--set=object_store.url=file://{}", store.path().display());
     let mut cluster = TestCluster::start_faulty(3, &[&BROKER_ARGS[..], &[&url]].concat()).await;
-    let tiered =
-        [("remote.storage.enable", "true"), ("local.retention.bytes", "0"), ("segment.ms", "2000")];
-    cluster.create_with(&[(INPUT, PARTITIONS), (OUTPUT, PARTITIONS)], 3, &tiered).await;
-    let compacted =
-        [("cleanup.policy", "compact"), ("segment.ms", "2000"), ("min.cleanable.dirty.ratio", "0")];
-    cluster.create_with(&[(COMPACTED, PARTITIONS)], 3, &compacted).await;
-    queue::set_up(&cluster).await;
-    schedule::set_up(&cluster).await;
+    if trial == Trial::Regions {
+        regions::spread(&cluster);
+    }
+    create_topics(&cluster).await;
     let running = NamedTempFile::new().expect("a temporary file");
     let bootstrap = cluster.bootstrap().join(",");
     let standby = Broker::start_with(&["--set=groups.offsets_partitions=1"]);
@@ -148,10 +161,17 @@ async fn run(seed: u64) -> String {
     let validated = Validated::start(&cluster, register.routes(), seed).await;
     let schedule = Schedule::start(admin.cluster(), seed);
 
-    let outages =
-        outages::inject(&mut cluster, &register, &mut drivers, &mut Random::new(seed)).await;
+    let outages = match trial {
+        Trial::Faults => {
+            outages::inject(&mut cluster, &register, &mut drivers, &mut Random::new(seed)).await
+        }
+        Trial::Regions => Vec::new(),
+    };
     let deleted = write_and_delete(&cluster).await;
-    let changes = faults::inject(&mut cluster, &register, &mut Random::new(seed));
+    let changes = match trial {
+        Trial::Faults => faults::inject(&mut cluster, &register, &mut Random::new(seed)),
+        Trial::Regions => regions::operate(&mut cluster, &register),
+    };
     let (version, ends) = (register.version(), ends(admin.cluster(), INPUT).await);
     for driver in &mut drivers {
         driver.wait_for_commit(&admin, &ends).await;
@@ -182,6 +202,17 @@ async fn run(seed: u64) -> String {
          {messages} SQS messages, {schemas} schemas, {valid} validated records, \
          transactions committed {commits:?}, failed {failures:?}"
     )
+}
+
+async fn create_topics(cluster: &TestCluster) {
+    let tiered =
+        [("remote.storage.enable", "true"), ("local.retention.bytes", "0"), ("segment.ms", "2000")];
+    cluster.create_with(&[(INPUT, PARTITIONS), (OUTPUT, PARTITIONS)], 3, &tiered).await;
+    let compacted =
+        [("cleanup.policy", "compact"), ("segment.ms", "2000"), ("min.cleanable.dirty.ratio", "0")];
+    cluster.create_with(&[(COMPACTED, PARTITIONS)], 3, &compacted).await;
+    queue::set_up(cluster).await;
+    schedule::set_up(cluster).await;
 }
 
 async fn write_and_delete(cluster: &TestCluster) -> Workload {
