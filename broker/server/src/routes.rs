@@ -3,7 +3,7 @@
 use synod_groups::groups::CopyOffsets;
 use synod_groups::groups::partition_state::{
     CopyState, DropStates, HasOffsets, PeekState, ReadOffsets, ReadPositions, ReadState,
-    ReadTopics, ReadUse, WritePages, WriteState,
+    ReadTopics, ReadUse, TakePermits, WritePages, WriteState,
 };
 use synod_groups::transactions::{HasUnfinishedCommits, serve_verification, write_markers};
 use synod_kv::Forwarder;
@@ -24,6 +24,7 @@ pub fn routes(kv: &Forwarder) -> Vec<Route> {
         Route::of::<ReadState>(),
         Route::of::<WriteState>(),
         Route::of::<WritePages>(),
+        Route::of::<TakePermits>(),
         Route::of::<PeekState>(),
         Route::of::<ReadOffsets>(),
         Route::of::<ReadTopics>(),

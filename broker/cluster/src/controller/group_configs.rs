@@ -5,13 +5,14 @@ use super::queues;
 use crate::controller::request::{ConfigChange, ConfigOperation, ResourceChange};
 use crate::kafka_config::config_key::nearest;
 use crate::kafka_config::group_config_table::{
-    BOUNDED, DEAD_LETTER_PREFIX, DEAD_LETTER_TOPIC, group_key, group_keys,
+    BOUNDED, DEAD_LETTER_PREFIX, DEAD_LETTER_TOPIC, MAX_IN_FLIGHT, MAX_RATE, PAUSED, group_key,
+    group_keys,
 };
 use crate::kafka_config::{ConfigView, GroupSettings};
-use crate::metadata::MetadataRecord;
 use crate::metadata::error::{AdminError, AdminErrorKind as Kind};
 use crate::metadata::image::ConfigMap;
 use crate::metadata::queue::{DeletedQueue, QueueImage};
+use crate::metadata::{DEFAULTS_LEVEL, MetadataRecord};
 
 /// Bytes of memory for the configs of all groups: enough for more than 50,000 groups.
 const TOTAL_SIZE: u64 = 64 << 20;
@@ -98,6 +99,12 @@ fn check_group(group: &str) -> Result<(), AdminError> {
 /// The value in its canonical form.
 fn checked(name: &str, value: &str, view: &ConfigView<'_>) -> Result<String, AdminError> {
     let key = group_key(name).ok_or_else(|| unknown(name))?;
+    if [PAUSED, MAX_RATE, MAX_IN_FLIGHT].contains(&name) && !view.image.has_level(DEFAULTS_LEVEL) {
+        return Err(invalid(format!(
+            "{name} needs cluster version {DEFAULTS_LEVEL}, because older brokers would ignore it; \
+             run `synod cluster upgrade`"
+        )));
+    }
     let max_size = if name.starts_with("sqs.") { SQS_TEXT_SIZE } else { TEXT_SIZE };
     if value.len() > max_size {
         return Err(invalid(format!("The value of {name} is longer than {max_size} bytes")));

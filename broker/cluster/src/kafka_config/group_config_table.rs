@@ -150,12 +150,36 @@ static UNBOUNDED: &[ConfigKey] = &[
          is the default of a queue.",
     ),
     key(
+        MAX_IN_FLIGHT,
+        Int,
+        "0",
+        NOT_NEGATIVE,
+        "The maximum number of records that all workers together hold at once. 0 means no limit. \
+         Kafka does not have this config.",
+    ),
+    key(
+        MAX_RATE,
+        Int,
+        "0",
+        NOT_NEGATIVE,
+        "The maximum number of deliveries a second to all workers together, including retries. 0 \
+         means no limit. Kafka does not have this config.",
+    ),
+    key(
         ORDERING,
         String,
         "none",
         Rule::OneOf(&["none", "key"]),
         "With key, records with the same key are delivered one at a time and in order. Kafka does \
          not have this config.",
+    ),
+    key(
+        PAUSED,
+        Boolean,
+        "false",
+        Rule::Any,
+        "Whether deliveries are stopped. Workers still finish the records that they hold. Kafka \
+         does not have this config.",
     ),
     key(
         MAX_AGE,

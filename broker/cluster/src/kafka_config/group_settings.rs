@@ -3,10 +3,12 @@
 use std::str::FromStr;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use super::config_view::{ConfigView, StaticConfigs};
 use super::group_config_table::{
-    BACKOFF, BOUNDED, DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, ISOLATION, MIN_AGE, SQS_ATTRIBUTES,
-    group_key, queue_default,
+    BACKOFF, BOUNDED, DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, ISOLATION, MAX_IN_FLIGHT, MAX_RATE,
+    MIN_AGE, PAUSED, SQS_ATTRIBUTES, group_key, queue_default,
 };
 use super::offset_reset::OffsetReset;
 use super::topic_config_table::DEAD_LETTERS_ENABLE;
@@ -52,6 +54,8 @@ pub struct ShareSettings {
     pub delivery_count_limit: u16,
     /// The most records of one partition that are in flight.
     pub max_record_locks: usize,
+    pub is_paused: bool,
+    pub limits: DeliveryLimits,
     /// `share.acquire.mode=record_limit`.
     pub has_record_limit: bool,
     /// Older records are skipped; 0: none.
@@ -71,6 +75,23 @@ pub struct ShareSettings {
     pub dead_letters: Option<DeadLetters>,
     /// The most share sessions of the broker, over all groups.
     pub max_sessions: usize,
+}
+
+/// The limits of a share group over all its partitions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeliveryLimits {
+    /// Deliveries a second.
+    pub rate: Option<u64>,
+    /// Records that are locked at once.
+    pub in_flight: Option<u64>,
+}
+
+impl DeliveryLimits {
+    /// Whether either is set.
+    #[must_use]
+    pub fn has_any(self) -> bool {
+        self.rate.is_some() || self.in_flight.is_some()
+    }
 }
 
 /// Where a share group's dead letters go.
@@ -170,7 +191,10 @@ impl<'a> Values<'a> {
             retry_backoff_ms = retry_backoff_ms.min(max_backoff_ms);
         }
         let topic = Some(self.text(DEAD_LETTER_TOPIC)).filter(|it| !it.is_empty());
+        let limit = |name| Some(self.parsed::<u64>(name)).filter(|limit| *limit > 0);
         ShareSettings {
+            is_paused: self.parsed(PAUSED),
+            limits: DeliveryLimits { rate: limit(MAX_RATE), in_flight: limit(MAX_IN_FLIGHT) },
             lock_duration_ms: self.bounded("share.record.lock.duration.ms"),
             delivery_count_limit: u16::try_from(self.bounded("share.delivery.count.limit"))
                 .unwrap_or(u16::MAX),

@@ -17,7 +17,7 @@ pub mod topic_config_table;
 
 pub use config_view::{ConfigView, StaticConfigs};
 pub use group_settings::{
-    DeadLetters, GroupSettings, MemberSettings, MigrationPolicy, ShareSettings,
+    DeadLetters, DeliveryLimits, GroupSettings, MemberSettings, MigrationPolicy, ShareSettings,
 };
 pub use offset_reset::OffsetReset;
 pub use schema_validation::{SchemaValidation, SubjectNaming};

@@ -22,6 +22,11 @@ pub const MAX_AGE: &str = "share.record.max.age.ms";
 pub const OFFSET_RESET: &str = "share.auto.offset.reset";
 pub const ORDERING: &str = "share.ordering";
 
+/// The group configs that hold deliveries back. They need cluster version 10.
+pub const PAUSED: &str = "share.paused";
+pub const MAX_RATE: &str = "share.max.records.per.second";
+pub const MAX_IN_FLIGHT: &str = "share.max.records.in.flight";
+
 pub const BACKOFF: &str = "share.retry.backoff.ms";
 pub const ISOLATION: &str = "share.isolation.level";
 

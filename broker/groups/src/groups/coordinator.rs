@@ -20,7 +20,7 @@ use super::counters::GroupCounters;
 use super::memory::GroupMemory;
 use super::modern::ModernContext;
 use super::overview::{Overview, Shown};
-use super::partition_state::Reminders;
+use super::partition_state::{Reminders, Throttles};
 use super::record::GroupRecord;
 use super::request::GroupRequest;
 use super::retention::Retention;
@@ -39,6 +39,7 @@ pub struct Coordinator {
     pub(super) abandoned: Abandoned,
     /// The latest epoch that it drew for a partition state.
     pub(super) state_epoch: u64,
+    pub(super) throttles: Throttles,
     reminders: Option<Reminders>,
     /// Where the rest of the broker sees the groups.
     pub(super) shown: Shown,
@@ -63,6 +64,7 @@ impl Service for Coordinator {
         self.seen_mono_ms = now.mono_ms;
         self.context.now = now;
         self.advance(now);
+        self.throttles = Throttles::new(self.context.now.mono_ms);
         self.begin_retention(now);
         for (id, _) in self.state().clone().groups().filter(|(_, facts)| facts.has_members()) {
             self.load_classic(id);
@@ -167,6 +169,7 @@ impl TopicService for Coordinator {
             }
         }
         self.expire_offsets();
+        self.throttles.forget_idle(self.context.now.mono_ms);
         self.reminders.iter_mut().for_each(|it| it.send(self.context.log.state(), now.mono_ms));
         // The log may have rejected records that were charged for.
         self.context.memory.charge(self.state().size());
@@ -217,6 +220,7 @@ impl Coordinator {
             retention: Retention::default(),
             abandoned: Abandoned::new(&Budgets::default()),
             state_epoch: 0,
+            throttles: Throttles::default(),
             reminders: None,
             shown,
             seen_mono_ms: 0,

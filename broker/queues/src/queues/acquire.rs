@@ -33,13 +33,26 @@ pub(super) struct Delivery {
 }
 
 impl Queue {
-    /// How many more records may be acquired.
+    /// How many more records may be acquired, apart from the limits of the whole group.
     pub(super) fn free_locks(&self, worker: &Worker, settings: &ShareSettings) -> u64 {
         let limit = match worker {
+            _ if settings.is_paused => 0,
             Worker::Member(_) => settings.max_record_locks as u64,
             Worker::Receiver(_) => MAX_IN_FLIGHT,
         };
         limit.saturating_sub(self.records.acquired.offset_count())
+    }
+
+    fn allowed_count(&self, worker: &Worker, settings: &ShareSettings) -> u64 {
+        let permit_count = if settings.limits.has_any() { self.permits.count() } else { u64::MAX };
+        self.free_locks(worker, settings).min(permit_count)
+    }
+
+    /// The size of a fetch, if that has left it at the clients' default and the pace decides.
+    pub(super) fn paced_count(&self, limits: FetchLimits, settings: &ShareSettings) -> Option<u64> {
+        let is_default = !limits.is_exact && limits.max_records >= DEFAULT_RECORDS;
+        (settings.has_record_limit && is_default)
+            .then(|| limits.max_records.min(self.pace.max_records()))
     }
 
     /// The size of the batches that a fetch could get, up to its minimum. Enough records count as
@@ -95,13 +108,12 @@ impl Queue {
         search: &mut Search<'_, '_>,
     ) -> Delivery {
         let (mut delivery, limits) = (Delivery::default(), &mut claim.left);
-        if search.settings.has_record_limit && !std::mem::replace(&mut limits.is_exact, true) {
+        if let Some(count) = self.paced_count(*limits, search.settings) {
+            limits.max_records = count;
             // Another partition would add as many records again.
-            delivery.is_alone = limits.max_records >= DEFAULT_RECORDS;
-            if delivery.is_alone {
-                limits.max_records = limits.max_records.min(self.pace.max_records());
-            }
+            delivery.is_alone = true;
         }
+        limits.is_exact |= search.settings.has_record_limit;
         let is_repeated = !pieces.is_empty();
         if !is_repeated {
             delivery.stall = self.choose(worker, claim, search, &mut pieces).err();
@@ -120,6 +132,7 @@ impl Queue {
         pieces.truncate(included);
         if !is_repeated {
             self.turns.handle_delivered(&pieces, search.end());
+            self.permits.spend(count_of(&pieces));
         }
         delivery.is_alone |= pieces.iter().any(|it| is_last_try(it.attempts, search.settings));
         delivery.acquired.ranges = self.lock(worker, &pieces, search);
@@ -140,7 +153,7 @@ impl Queue {
         let mut preferred = [None, None];
         match worker {
             Worker::Receiver(receiver) if settings.ordered_by_key && receiver.takes_runs => {
-                let max_count = claim.left.max_records.min(self.free_locks(worker, settings));
+                let max_count = claim.left.max_records.min(self.allowed_count(worker, settings));
                 let result = self.choose_runs(max_count as usize, search, pieces);
                 pieces.sort_unstable_by_key(|piece| piece.offsets.start);
                 return result;
@@ -187,7 +200,7 @@ impl Queue {
     ) -> Result<(), Stall> {
         let settings = search.settings;
         // Up to `soft` records, and then the rest of their last batch up to `hard`.
-        let (soft, mut hard) = (claim.left.max_records, self.free_locks(worker, settings));
+        let (soft, mut hard) = (claim.left.max_records, self.allowed_count(worker, settings));
         if claim.left.is_exact {
             hard = hard.min(soft);
         }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use synod_cluster::kafka_config::ShareSettings;
 use synod_cluster::state_log::Now;
-use synod_groups::groups::partition_state::{ReadState, StateError, StateRead, WritePages};
+use synod_groups::groups::partition_state::{
+    Grant, ReadState, StateError, StateRead, TakePermits, WritePages,
+};
 use synod_log::key::PartitionKey;
 use synod_replica::partition::LogReader;
 use synod_wire::ErrorCode;
@@ -81,6 +83,7 @@ impl Step<'_> {
 pub(super) enum Command {
     Read(ReadState),
     Write(WritePages),
+    TakePermits(TakePermits),
     Append {
         key: PartitionKey,
         batch: Bytes,
@@ -100,6 +103,7 @@ impl fmt::Debug for Command {
 pub(super) enum Event {
     Read(Result<StateRead, StateError>),
     Written(Result<(), StateError>),
+    Permitted(Result<Grant, StateError>),
     /// Dead letters of the state with this epoch.
     Appended {
         epoch: u64,

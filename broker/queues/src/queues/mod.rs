@@ -9,6 +9,7 @@
 //! | `store`, `pages`, `encoding`, `summary` | the durable state at the group coordinator |
 //! | `dead_letters` | appends to the dead-letter topic |
 //! | `queue`, `acquire`, `turns`, `linger`, `pace` | the next records to deliver, how many, and when |
+//! | `permits` | the share of a group's limits that this partition may use |
 //! | `key_order` | the first unfinished record of each key |
 //! | `records`, `state_map`, `timers` | the state of each record |
 //! | `cache`, `batch` | reading, parsing and cutting batches |
@@ -28,6 +29,7 @@ mod linger;
 mod members;
 mod pace;
 mod pages;
+mod permits;
 mod queue;
 mod range_map;
 mod receipts;

@@ -10,6 +10,7 @@ use super::cache::{Cache, Need, Stall};
 use super::context::Step;
 use super::key_order::KeyOrder;
 use super::pace::Pace;
+use super::permits::Permits;
 use super::records::{Attempts, Records, delivery_limit};
 use super::turns::Turns;
 
@@ -30,6 +31,7 @@ pub(super) struct Queue {
     /// Only with `share.ordering=key`. It is derived from `records` and the log.
     pub(super) order: Option<KeyOrder>,
     pub(super) pace: Pace,
+    pub(super) permits: Permits,
     pub(super) turns: Turns,
     /// An earlier leader may have delivered the records before this offset without storing that.
     pub(super) inherited_end: u64,
@@ -123,6 +125,11 @@ impl Queue {
         128 * self.records.range_count()
             + 1024 * self.records.errors.len()
             + self.order.as_ref().map_or(0, KeyOrder::size)
+    }
+
+    /// The offsets that wait for a delivery, or have no state yet.
+    pub(super) fn backlog(&self, high_watermark: u64) -> u64 {
+        self.records.available.offset_count() + high_watermark.saturating_sub(self.records.end)
     }
 
     /// Applies the settings, the log's start and the timers.

@@ -104,7 +104,7 @@ impl Attached for Queues {
         }
         let ends = (context.view.high_watermark(), context.view.last_stable_offset());
         if std::mem::replace(&mut self.ends, ends) != ends {
-            std::mem::take(&mut self.waiting).iter().for_each(|group| self.schedule(group));
+            self.schedule_waiting();
         }
         while self.timers.first().is_some_and(|(time_ms, _)| *time_ms <= now_ms)
             && let Some((_, group)) = self.timers.pop_first()
@@ -122,6 +122,11 @@ impl Attached for Queues {
             (false, true) => Next::At(wake_ms),
             (false, false) => Next::At(now_ms),
         }
+    }
+
+    /// A queue may have been resumed, or its limits raised.
+    fn handle_image(&mut self, _: &Context<'_>) {
+        self.schedule_waiting();
     }
 
     fn retention_floor(&self) -> u64 {
@@ -163,6 +168,10 @@ impl Queues {
         if self.groups.get_mut(group).is_some_and(|it| !std::mem::replace(&mut it.is_ready, true)) {
             self.ready.push_back(group.clone());
         }
+    }
+
+    fn schedule_waiting(&mut self) {
+        std::mem::take(&mut self.waiting).iter().for_each(|group| self.schedule(group));
     }
 
     /// Hands an input to a share partition, and carries out what follows from it.
@@ -233,6 +242,13 @@ impl Queues {
             }
             (Command::Write(write), Some(key)) => {
                 caller.call(key, write, |it| respond(Event::Written(it.unwrap_or(Err(FAILED)))));
+            }
+            (Command::TakePermits(request), Some(key)) => {
+                let event = |it: Result<_, _>| respond(Event::Permitted(it.unwrap_or(Err(FAILED))));
+                caller.call(key, request, event);
+            }
+            (Command::TakePermits(_), None) => {
+                caller.spawn(|| respond(Event::Permitted(Err(FAILED))));
             }
             (Command::Read(_), None) => caller.spawn(|| respond(Event::Read(Err(FAILED)))),
             (Command::Write(_), None) => caller.spawn(|| respond(Event::Written(Err(FAILED)))),

@@ -8,7 +8,7 @@ use synod_cluster::limits::DECOMPRESSED_SIZE;
 use synod_cluster::metadata::TopicId;
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_cluster::reply::Reply;
-use synod_groups::groups::partition_state::{StateCounts, StateError, StateKey, StateRead};
+use synod_groups::groups::partition_state::{Grant, StateCounts, StateError, StateKey, StateRead};
 use synod_log::LogView;
 use synod_log::key::PartitionKey;
 use synod_replica::partition::{RemoteSlice, Seek};
@@ -221,6 +221,7 @@ impl SharePartition {
                 self.queue.iter_mut().for_each(|queue| queue.records.is_dirty = true);
                 self.handle_failure(error, now_ms);
             }
+            Event::Permitted(result) => self.handle_permitted(result.ok(), now_ms),
             Event::Appended { epoch, result } => {
                 if let Some(queue) = self.queue.as_mut().filter(|_| epoch == self.store.epoch) {
                     self.archiver.handle_appended(result, &mut queue.records, now_ms);
@@ -234,6 +235,18 @@ impl SharePartition {
                     None => self.stop(QueueError::Storage),
                 }
             }
+        }
+    }
+
+    /// After a failure, a write frees what may have been granted, and finds the cause.
+    fn handle_permitted(&mut self, grant: Option<Grant>, now_ms: u64) {
+        match grant {
+            Some(_) => self.store.is_calling = false,
+            None => self.store.handle_failure(now_ms),
+        }
+        if let Some(queue) = &mut self.queue {
+            queue.permits.handle_response(grant, now_ms);
+            queue.records.is_dirty |= grant.is_none();
         }
     }
 
@@ -375,19 +388,20 @@ impl SharePartition {
         self.waiting.step(self.queue.as_mut(), &mut self.store, &mut search);
         self.cache.trim(step.may_cache());
         let may_read = (self.has_waiters() || self.is_resuming) && !self.is_finding_start;
-        let state = self.queue.as_mut().map(|Queue { records, .. }| {
-            step.wake_at(records.timer_ms);
-            let counts = counts(records, &self.archiver);
-            (records, counts)
+        let demand = self.queue.as_mut().and_then(|queue| queue.permits.take_demand());
+        let state = self.queue.as_mut().map(|queue| {
+            step.wake_at(queue.records.timer_ms);
+            let counts = counts(queue, &self.archiver);
+            (&mut queue.records, counts)
         });
-        self.store.step(state, may_read, &self.settings, step);
+        self.store.step(state, may_read, demand, &self.settings, step);
     }
 }
 
-fn counts(records: &Records, archiver: &Archiver) -> StateCounts {
+fn counts(Queue { records, permits, .. }: &Queue, archiver: &Archiver) -> StateCounts {
     StateCounts {
         finished: records.end - records.start() - records.unfinished_count(),
-        in_flight: records.acquired.offset_count(),
+        in_flight: records.acquired.offset_count() + permits.count(),
         retrying: records.retrying.offset_count(),
         dead: records.dead_count,
         archiving: records.archiving.offset_count(),

@@ -2,7 +2,7 @@
 //!
 //! One call is in flight at a time, and each write holds all that no earlier write has confirmed.
 //! So one write covers all locks and acknowledgements since the previous one, and a failed write is
-//! simply followed by the next.
+//! simply followed by the next. A request for permits takes turns with them, but confirms nothing.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 use synod_cluster::reply::Reply;
 use synod_groups::groups::partition_state::{
-    PartitionState, ReadState, StateCounts, StateKey, StateRead, WritePages, WriteState,
+    Demand, PartitionState, ReadState, StateCounts, StateKey, StateRead, TakePermits, WritePages,
+    WriteState,
 };
 
 use super::context::{Command, Settings, Step};
@@ -57,6 +58,8 @@ pub(super) struct Store {
     pub(super) succeeded: u64,
     wanted: u64,
     pub(super) is_calling: bool,
+    /// The last call went before a request for permits.
+    has_passed_demand: bool,
     failure_count: u64,
     /// When the last call ended.
     returned_ms: u64,
@@ -81,6 +84,7 @@ impl Store {
             succeeded: 0,
             wanted: 0,
             is_calling: false,
+            has_passed_demand: false,
             failure_count: 0,
             returned_ms: 0,
             shown: Default::default(),
@@ -123,6 +127,7 @@ impl Store {
         &mut self,
         mut state: Option<(&mut Records, StateCounts)>,
         may_read: bool,
+        demand: Option<Demand>,
         settings: &Settings,
         step: &mut Step<'_>,
     ) {
@@ -141,6 +146,9 @@ impl Store {
         if now_ms < retry_ms {
             return step.wake_at(retry_ms);
         }
+        if self.has_passed_demand && demand.is_some() {
+            return self.take_permits(demand, settings, step);
+        }
         let must_read = state.is_none() || self.wanted > self.succeeded || self.is_failing();
         let write = state.and_then(|(records, counts)| {
             // A write checks the epoch as well, and a read would return all pages.
@@ -153,10 +161,21 @@ impl Store {
             None if may_read && must_read => {
                 Command::Read(ReadState { key: self.key.clone(), round: self.round })
             }
-            None => return,
+            None => return self.take_permits(demand, settings, step),
         };
+        self.has_passed_demand = demand.is_some();
         (self.sent, self.is_calling) = (self.sent + 1, true);
         step.commands.push(command);
+    }
+
+    fn take_permits(&mut self, demand: Option<Demand>, settings: &Settings, step: &mut Step<'_>) {
+        let Some(demand) = demand else { return };
+        let Store { round, epoch, sequence, .. } = *self;
+        let limits = settings.share.limits;
+        let request = TakePermits { key: self.key.clone(), round, epoch, sequence, limits, demand };
+        self.has_passed_demand = false;
+        self.is_calling = true;
+        step.commands.push(Command::TakePermits(request));
     }
 
     fn is_write_due(

@@ -29,6 +29,8 @@ pub(super) struct Waiting {
     linger: Linger,
     /// A search of this step has found nothing.
     is_drained: bool,
+    /// A fetch of this step will try again shortly, so it needs the permits that are left.
+    is_stalled: bool,
 }
 
 impl Waiting {
@@ -52,26 +54,33 @@ impl Waiting {
     /// Delivers the available records, and reports to the watches whether any are left.
     pub(super) fn step(
         &mut self,
-        queue: Option<&mut Queue>,
+        mut queue: Option<&mut Queue>,
         store: &mut Store,
         search: &mut Search<'_, '_>,
     ) {
         let mut fetches = std::mem::take(&mut self.fetches);
         fetches.retain(|waiter| !waiter.is_closed());
         let mut has_records = false;
+        self.is_stalled = false;
         if store.is_failing() {
             fetches.iter_mut().for_each(|waiter| match waiter.worker() {
                 Worker::Member(_) => waiter.visit(),
                 Worker::Receiver(_) => waiter.fail(QueueError::TimedOut),
             });
-        } else if let Some(queue) = queue {
+        } else if let Some(queue) = queue.as_deref_mut() {
             end_inherited_locks(&fetches, queue, search);
             self.is_drained = false;
             fetches
                 .retain_mut(|it| store.succeeded < it.call || self.serve(it, queue, store, search));
             has_records = !self.watches.is_empty()
+                && !search.settings.is_paused
+                && !queue.permits.is_denied(search.step)
                 && queue.records.acquired.offset_count() < MAX_IN_FLIGHT
                 && matches!(queue.next(0..u64::MAX, search), Ok(Some(_)));
+        }
+        if let Some(queue) = queue.filter(|_| !self.is_stalled) {
+            let had_permits = queue.permits.give_back();
+            queue.records.is_dirty |= had_permits && search.settings.limits.in_flight.is_some();
         }
         self.fetches = fetches;
         let now_ms = search.step.now.mono_ms;
@@ -95,7 +104,7 @@ impl Waiting {
         };
         match outcome {
             Ok(_) => waiter.visit(),
-            Err(Stall::Pending) => {}
+            Err(Stall::Pending) => self.is_stalled = true,
             Err(Stall::Unreadable) => waiter.fail(QueueError::Storage),
         }
         matches!(outcome, Ok(false) | Err(Stall::Pending))
@@ -111,8 +120,7 @@ impl Waiting {
         if !limits.may_wait {
             return false;
         }
-        let unseen = step.high_watermark.saturating_sub(queue.records.end);
-        let backlog = queue.records.available.offset_count() + unseen;
+        let backlog = queue.backlog(step.high_watermark);
         if step.now.mono_ms < self.linger.until_ms() && (1..limits.max_records).contains(&backlog) {
             step.wake_at(self.linger.until_ms());
             return true;
@@ -135,7 +143,7 @@ impl Waiting {
                 return Ok(false);
             }
             self.is_drained = queue.next(0..u64::MAX, search)?.is_none();
-            if self.is_drained {
+            if self.is_drained || !has_permits(waiter, queue, search)? {
                 return Ok(false);
             }
         }
@@ -161,6 +169,24 @@ impl Waiting {
         }
         Ok(true)
     }
+}
+
+/// Whether the group's limits allow a delivery. The fetch stalls while the coordinator is asked.
+fn has_permits(
+    waiter: &Waiter,
+    queue: &mut Queue,
+    search: &mut Search<'_, '_>,
+) -> Result<bool, Stall> {
+    if !search.settings.limits.has_any() || queue.permits.count() > 0 {
+        return Ok(true);
+    }
+    if queue.permits.is_denied(search.step) {
+        return Ok(false);
+    }
+    let limits = waiter.limits();
+    let count = queue.paced_count(limits, search.settings).unwrap_or(limits.max_records);
+    queue.permits.want(count.max(1), queue.backlog(search.step.high_watermark));
+    Err(Stall::Pending)
 }
 
 fn end_inherited_locks(fetches: &VecDeque<Waiter>, queue: &mut Queue, search: &mut Search<'_, '_>) {

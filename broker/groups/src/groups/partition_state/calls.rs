@@ -9,6 +9,7 @@ use synod_log::key::PartitionKey;
 use synod_replica::calls::{Call, Calls};
 
 use super::pages::WritePages;
+use super::permits::{Grant, TakePermits};
 use super::readers::GroupsSnapshot;
 use super::record::PartitionState;
 use super::request::{
@@ -41,6 +42,15 @@ impl Call for WritePages {
 
     fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
         calls.serve(key, GroupRequest::State(StateRequest::Write(self, reply)));
+    }
+}
+
+impl Call for TakePermits {
+    const KIND: i16 = -73;
+    type Response = Result<Grant, StateError>;
+
+    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
+        calls.serve(key, GroupRequest::State(StateRequest::Permits(self, reply)));
     }
 }
 

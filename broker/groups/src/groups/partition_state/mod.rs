@@ -12,17 +12,20 @@ mod added;
 mod calls;
 mod copied;
 mod pages;
+mod permits;
 mod readers;
 mod record;
 mod reminders;
 mod request;
 mod rules;
 mod service;
+mod throttle;
 
 pub use calls::{DropStates, GroupUse, HasOffsets, ReadOffsets, ReadTopics, ReadUse};
 pub use copied::CopyState;
 pub(super) use pages::Pages;
 pub use pages::{PageRecord, WritePages};
+pub use permits::{Demand, Grant, TakePermits};
 pub use readers::{GroupsSnapshot, ReadPositions, Readers};
 pub use record::{PartitionState, StateCounts, StateRecord, StoredState};
 pub(super) use reminders::Reminders;
@@ -32,6 +35,7 @@ pub use request::{
     WriteState,
 };
 pub(super) use rules::deletions;
+pub(super) use throttle::Throttles;
 
 /// The group under which schedules store their progress. Clients can neither use nor see it.
 pub const SCHEDULE_GROUP: &str = "\0schedule";

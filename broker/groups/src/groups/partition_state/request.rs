@@ -9,7 +9,7 @@ use synod_log::key::PartitionKey;
 use synod_wire::Str;
 
 use super::record::{PartitionState, StoredState};
-use super::{CopyState, GroupUse, GroupsSnapshot, WritePages};
+use super::{CopyState, Grant, GroupUse, GroupsSnapshot, TakePermits, WritePages};
 use crate::groups::error::GroupError;
 
 /// The states of one group. Cheap to clone.
@@ -20,6 +20,7 @@ pub type States = rpds::RedBlackTreeMapSync<PartitionKey, Arc<StoredState>>;
 pub enum StateRequest {
     Read(ReadState, Reply<Result<StateRead, StateError>>),
     Write(WritePages, Reply<Result<(), StateError>>),
+    Permits(TakePermits, Reply<Result<Grant, StateError>>),
     Peek(PeekState, Reply<Result<Option<PartitionState>, StateError>>),
     Copy(CopyState, Reply<Result<bool, StateError>>),
     /// Asks for all states of a group.
@@ -35,6 +36,7 @@ impl StateRequest {
         match self {
             Self::Read(_, reply) => reply.send(Err(error.into())),
             Self::Write(_, reply) => reply.send(Err(error.into())),
+            Self::Permits(_, reply) => reply.send(Err(error.into())),
             Self::Copy(_, reply) => reply.send(Err(error.into())),
             Self::Peek(_, reply) => reply.send(Err(error.into())),
             Self::Use(_, reply) => reply.send(Err(error)),

@@ -1,7 +1,7 @@
 //! The coordinator's handling of requests for partition states.
 
 use super::request::{PeekState, StateError, StateRequest};
-use super::{GroupUse, GroupsSnapshot, copied, is_reserved, rules};
+use super::{Grant, GroupUse, GroupsSnapshot, TakePermits, copied, is_reserved, rules};
 use crate::groups::coordinator::Coordinator;
 use crate::groups::error::GroupError;
 use crate::groups::record::GroupRecord;
@@ -23,6 +23,7 @@ impl Coordinator {
                 let group = write.write.key.group.clone();
                 self.update(group, reply, move |state| rules::write(state, write));
             }
+            StateRequest::Permits(request, reply) => self.grant_permits(request, reply),
             StateRequest::Copy(copy, reply) if self.groups.contains_key(&copy.key.group) => {
                 reply.send(Err(StateError::WrongGroupType));
             }
@@ -72,6 +73,20 @@ impl Coordinator {
                 self.update(group, reply, move |it| rules::change(it, &id, change, stamp, &image));
             }
         }
+    }
+
+    fn grant_permits(&mut self, request: TakePermits, reply: Reply<Result<Grant, StateError>>) {
+        let image = self.modern.image.clone();
+        let free_count = match request.free_count(self.state(), &image) {
+            Ok(count) => count,
+            Err(error) => return reply.send(Err(error)),
+        };
+        let grant = self.throttles.grant(&request, free_count, self.context.now.mono_ms);
+        if grant.count == 0 || request.limits.in_flight.is_none() {
+            return reply.send(Ok(grant));
+        }
+        let group = request.key.group.clone();
+        self.update(group, reply, move |state| request.reserve(grant, state, &image));
     }
 
     /// An epoch that no coordinator of this log has used.

@@ -3,14 +3,16 @@
 use std::ops::Range;
 
 use synod_cluster::config::{ByteSize, MemoryConfig};
+use synod_cluster::kafka_config::DeliveryLimits;
 use synod_cluster::metadata::{MetadataImage, MetadataRecord, TopicId};
 use synod_replica::memory::Budgets;
 
 use super::*;
 use crate::groups::partition_state::StateError::{Fenced, Full, StaleEpoch, Unavailable};
 use crate::groups::partition_state::{
-    MAX_STATE_SIZE, PartitionState, PeekState, ReadState, SCHEDULE_GROUP, StateChange, StateError,
-    StateKey, StateRead, StateRequest, WritePages, WriteState,
+    Demand, Grant, MAX_STATE_SIZE, PartitionState, PeekState, ReadState, SCHEDULE_GROUP,
+    StateChange, StateError, StateKey, StateRead, StateRequest, TakePermits, WritePages,
+    WriteState,
 };
 
 const TOPIC: TopicId = TopicId::from_bytes([7; 16]);
@@ -245,4 +247,39 @@ fn whole_write_reset_and_deletion_leave_no_page() {
         }
         assert!(lab.coordinator.state().group("g").is_none_or(|facts| facts.pages.is_empty()));
     }
+}
+
+/// A partition whose leader has written once, in a group that may have three records in flight.
+fn limited_partition(lab: &mut Lab, partition: u32, wanted: u64) -> TakePermits {
+    let key = StateKey { partition, ..key("g") };
+    let read = ReadState { key: key.clone(), round: 1 };
+    let read = lab.ask(|reply| GroupRequest::State(StateRequest::Read(read, reply))).now();
+    let epoch = read.unwrap().epoch;
+    lab.write_state(WriteState { key: key.clone(), ..write(1, epoch, 1) }).now().unwrap();
+    let limits = DeliveryLimits { rate: None, in_flight: Some(3) };
+    TakePermits { key, round: 1, epoch, sequence: 1, limits, demand: Demand { wanted, unused: 0 } }
+}
+
+fn take(lab: &mut Lab, request: &TakePermits) -> Waiting<Result<Grant, StateError>> {
+    lab.ask(|reply| GroupRequest::State(StateRequest::Permits(request.clone(), reply)))
+}
+
+#[test]
+fn permits_stay_within_the_limit_when_requests_overlap_and_across_a_failover() {
+    let mut lab = Lab::new();
+    let requests = [0, 1].map(|partition| limited_partition(&mut lab, partition, 2));
+    lab.deciding = false;
+    let grants = requests.each_ref().map(|request| take(&mut lab, request));
+    lab.deciding = true;
+    lab.step();
+    assert_eq!(grants.map(|grant| grant.now().unwrap().count), [2, 1]);
+
+    lab.take_over();
+    let record_count = lab.log.len();
+    assert_eq!(take(&mut lab, &requests[1]).now().unwrap().count, 0);
+    assert_eq!(lab.log.len(), record_count, "a denial writes nothing");
+
+    lab.write_state(write(1, requests[0].epoch, 2)).now().unwrap();
+    assert_eq!(take(&mut lab, &requests[0]).now(), Err(StaleEpoch), "it was sent before the write");
+    assert_eq!(take(&mut lab, &requests[1]).now().unwrap().count, 2);
 }

@@ -2,6 +2,7 @@ mod addresses;
 mod dead_letters;
 mod delivery;
 mod durability;
+mod limits;
 mod locks;
 mod model;
 mod ordering;

@@ -44,6 +44,7 @@ impl Model {
             (it.ordered_by_key, it.dead_letters) = (random.chance(60), dead_letters(true));
             it.delivery_count_limit = random.pick(&[2, 3, 5]);
             (it.retry_backoff_ms, it.retry_backoff_max_ms) = (random.pick(&[0, 300]), 1000);
+            it.limits.in_flight = [None, None, Some(1), Some(4)][seed as usize % 4];
         });
         world.is_holding = true;
         world.partition.settings.page_size = random.pick(&[4, 16, PAGE_SIZE]);
@@ -134,6 +135,9 @@ impl Model {
         world.append_error = random.chance(20).then_some(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         let event = match world.execute(command) {
             Event::Written(_) if random.chance(5) => Event::Written(Err(StateError::Unavailable)),
+            Event::Permitted(_) if random.chance(5) => {
+                Event::Permitted(Err(StateError::Unavailable))
+            }
             event => event,
         };
         (world.state_error, world.append_error) = (None, None);
@@ -165,7 +169,9 @@ impl Model {
             }
         }
         let now_ms = self.world.now.mono_ms;
-        assert!(self.holders.values().filter(|it| it.1 > now_ms).count() <= MAX_LOCKS);
+        let limit = self.world.partition.settings.share.limits.in_flight;
+        let held_count = self.holders.values().filter(|it| it.1 > now_ms).count();
+        assert!(held_count <= limit.map_or(MAX_LOCKS, |limit| limit as usize));
         for (offset, kind, response) in std::mem::take(&mut self.acks) {
             match response.try_recv() {
                 Ok(Ok(())) if matches!(kind, Accept | Reject) => {

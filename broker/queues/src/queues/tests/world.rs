@@ -10,7 +10,9 @@ use bytes::Bytes;
 use synod_cluster::kafka_config::{DeadLetters, OffsetReset, ShareSettings};
 use synod_cluster::reply::Reply;
 use synod_cluster::state_log::Now;
-use synod_groups::groups::partition_state::{PartitionState, StateError, StateRead, WritePages};
+use synod_groups::groups::partition_state::{
+    Demand, Grant, PartitionState, StateError, StateRead, TakePermits, WritePages,
+};
 use synod_log::batch::{Batch as StoredBatch, Marker};
 use synod_log::key::PartitionKey;
 use synod_log::{Log, LogConfig, MemoryStorage, Storage};
@@ -31,6 +33,7 @@ pub(super) const TARGET: Target = Target {
     is_compacted: false,
 };
 pub(super) const LOCK_MS: u64 = 30_000;
+pub(super) const RETRY_MS: u64 = 20;
 
 pub(super) fn exactly(max_records: u64) -> FetchLimits {
     FetchLimits { max_records, max_bytes: usize::MAX, min_bytes: 1, is_exact: true, may_wait: true }
@@ -77,6 +80,9 @@ pub(super) struct World {
     pub(super) written_size: usize,
     pub(super) state_error: Option<StateError>,
     pub(super) write_count: usize,
+    /// The records that the group has in flight in other partitions.
+    pub(super) held_elsewhere: u64,
+    pub(super) demands: Vec<Demand>,
     pub(super) dead: Vec<Record>,
     pub(super) append_error: Option<ErrorCode>,
     pub(super) value_size: usize,
@@ -116,6 +122,8 @@ impl World {
             written_size: 0,
             state_error: None,
             write_count: 0,
+            held_elsewhere: 0,
+            demands: Vec::new(),
             dead: Vec::new(),
             append_error: None,
             value_size: 8,
@@ -193,6 +201,8 @@ impl World {
         match (command, self.state_error) {
             (Command::Read(_), Some(error)) => Event::Read(Err(error)),
             (Command::Write(_), Some(error)) => Event::Written(Err(error)),
+            (Command::TakePermits(_), Some(error)) => Event::Permitted(Err(error)),
+            (Command::TakePermits(request), None) => Event::Permitted(self.grant(&request)),
             (Command::Read(_), None) => Event::Read(Ok(self.stored.clone())),
             (Command::Write(pages), None) => Event::Written(self.write(pages)),
             (Command::Append { batch, epoch, .. }, _) => {
@@ -210,6 +220,21 @@ impl World {
         }
     }
 
+    fn grant(&mut self, request: &TakePermits) -> Result<Grant, StateError> {
+        self.demands.push(request.demand);
+        let state = self.stored.state.as_mut().filter(|_| request.epoch == self.stored.epoch);
+        let in_flight = &mut state.ok_or(StateError::StaleEpoch)?.counts.in_flight;
+        let limit = request.limits.in_flight.unwrap_or(u64::MAX);
+        let free_count = limit.saturating_sub(*in_flight + self.held_elsewhere);
+        let count = request.demand.wanted.min(free_count);
+        *in_flight += count;
+        Ok(Grant { count, retry_ms: RETRY_MS })
+    }
+
+    pub(super) fn stored_in_flight(&self) -> u64 {
+        self.stored.state.as_ref().map_or(0, |state| state.counts.in_flight)
+    }
+
     fn write(
         &mut self,
         WritePages { write, replaced, pages, .. }: WritePages,
@@ -218,6 +243,9 @@ impl World {
             return Err(StateError::StaleEpoch);
         }
         assert!(write.sequence > self.stored.sequence);
+        if self.partition.settings.share.limits.in_flight.is_some() {
+            assert!(write.state.counts.in_flight <= self.stored_in_flight(), "a permit is missing");
+        }
         self.write_count += 1;
         self.written_size += write.state.data.len();
         self.written_size += pages.iter().map(|(_, page)| page.len()).sum::<usize>();

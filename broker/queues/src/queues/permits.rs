@@ -1,0 +1,65 @@
+//! The permits that a share partition needs for its deliveries while its group has limits.
+//!
+//! It asks the group coordinator only while a fetch waits and a record could be delivered, and
+//! gives back what these fetches do not use.
+
+use synod_groups::groups::partition_state::{Demand, Grant};
+
+use super::context::Step;
+
+#[derive(Debug, Default)]
+pub(super) struct Permits {
+    /// Granted, and neither used nor given back. The stored state counts them as in flight.
+    count: u64,
+    demand: Demand,
+    /// After a denial, nothing is requested before this time.
+    retry_ms: u64,
+}
+
+impl Permits {
+    pub(super) fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// If it is true, a step follows when another request may succeed.
+    pub(super) fn is_denied(&self, step: &mut Step<'_>) -> bool {
+        let is_denied = step.now.mono_ms < self.retry_ms;
+        if is_denied {
+            step.wake_at(self.retry_ms);
+        }
+        is_denied
+    }
+
+    /// Adds a fetch to this step's demand, which never exceeds the backlog.
+    pub(super) fn want(&mut self, count: u64, backlog: u64) {
+        self.demand.wanted = self.demand.wanted.saturating_add(count).min(backlog);
+    }
+
+    /// Fetches that still wait in the next step state their demand again.
+    pub(super) fn take_demand(&mut self) -> Option<Demand> {
+        let demand = self.demand;
+        self.demand.wanted = 0;
+        (demand.wanted > 0).then_some(demand)
+    }
+
+    /// `None`: the request has failed.
+    pub(super) fn handle_response(&mut self, grant: Option<Grant>, now_ms: u64) {
+        *self = match grant {
+            Some(Grant { count: 0, retry_ms }) => {
+                Permits { retry_ms: now_ms + retry_ms, ..Permits::default() }
+            }
+            Some(Grant { count, .. }) => Permits { count, ..Permits::default() },
+            None => Permits::default(),
+        };
+    }
+
+    pub(super) fn spend(&mut self, count: u64) {
+        self.count = self.count.saturating_sub(count);
+    }
+
+    /// Returns whether any were left.
+    pub(super) fn give_back(&mut self) -> bool {
+        self.demand.unused += self.count;
+        std::mem::take(&mut self.count) > 0
+    }
+}

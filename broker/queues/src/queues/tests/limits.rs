@@ -1,0 +1,120 @@
+//! A pause, and the limits of the whole group.
+
+use synod_cluster::reply::Reply;
+use synod_groups::groups::partition_state::{Demand, StateError};
+
+use super::world::{LOCK_MS, RETRY_MS, World, exactly};
+use crate::queues::AckKind::Accept;
+use crate::queues::Action;
+use crate::queues::context::Event;
+
+const NONE: [u64; 0] = [];
+
+fn limited(in_flight: u64) -> World {
+    World::new(|it| it.limits.in_flight = Some(in_flight))
+}
+
+#[test]
+fn paused_queue_takes_acknowledgements_and_delivers_only_when_it_is_resumed() {
+    let mut world = World::new(|_| {});
+    world.produce("---");
+    assert_eq!(world.fetch("x", 2), [0, 1]);
+    world.partition.settings.share.is_paused = true;
+    world.ack("x", &[0], Accept);
+    let waiting = world.wait("y", exactly(5));
+    world.pass(10 * LOCK_MS);
+    let (reply, watch) = Reply::channel();
+    world.send(Action::Watch { reply });
+    assert_eq!(waiting.poll(), None);
+    assert!(watch.try_recv().is_err());
+    assert_eq!(world.describe().dead, 0);
+
+    world.partition.settings.share.is_paused = false;
+    world.settle();
+    assert_eq!(waiting.poll(), Some(vec![1, 2]));
+}
+
+#[test]
+fn queue_without_limits_or_without_records_asks_for_no_permits() {
+    let mut unlimited = World::new(|_| {});
+    unlimited.produce("--");
+    assert_eq!(unlimited.fetch("x", 5), [0, 1]);
+    let mut empty = limited(1);
+    assert_eq!(empty.fetch("x", 5), NONE);
+    assert_eq!([unlimited.demands, empty.demands], [[], []]);
+}
+
+#[test]
+fn fetch_gets_no_more_than_its_permits_and_waits_for_other_partitions() {
+    let mut world = limited(3);
+    world.held_elsewhere = 1;
+    world.produce("------");
+    assert_eq!(world.fetch("x", 5), [0, 1]);
+    assert_eq!(world.fetch("y", 5), NONE);
+    let waiting = world.wait("y", exactly(5));
+    let write_count = world.write_count;
+    world.pass(10 * RETRY_MS);
+    assert_eq!((waiting.poll(), world.write_count), (None, write_count));
+
+    world.held_elsewhere = 0;
+    world.pass(RETRY_MS);
+    assert_eq!(waiting.poll(), Some(vec![2]));
+    world.fail_over();
+    assert_eq!(world.fetch("z", 5), NONE);
+}
+
+#[test]
+fn watch_stays_quiet_until_a_denied_request_may_be_repeated() {
+    let mut world = limited(1);
+    world.produce("--");
+    assert_eq!([world.fetch("x", 1), world.fetch("y", 1)], [vec![0], NONE.into()]);
+    let (reply, watch) = Reply::channel();
+    world.send(Action::Watch { reply });
+    assert!(watch.try_recv().is_err());
+    world.pass(RETRY_MS);
+    assert_eq!(watch.try_recv(), Ok(Ok(true)));
+}
+
+#[test]
+fn permits_that_the_key_order_leaves_unused_are_given_back() {
+    let mut world = limited(10);
+    world.partition.settings.share.ordered_by_key = true;
+    world.produce("aaaa");
+    assert_eq!((world.fetch("x", 4), world.stored_in_flight()), (vec![0], 1));
+    world.ack("x", &[0], Accept);
+    assert_eq!(world.fetch("x", 1), [1]);
+    assert_eq!(world.demands, [Demand { wanted: 4, unused: 0 }, Demand { wanted: 1, unused: 3 }]);
+}
+
+#[test]
+fn grant_that_is_lost_or_comes_too_late_is_freed() {
+    let endings: [fn(&mut World); 3] = [
+        |world| world.complete_one(),
+        |world| {
+            let command = world.commands.remove(0);
+            world.execute(command);
+            world.deliver(Event::Permitted(Err(StateError::Unavailable)));
+        },
+        |world| {
+            let command = world.commands.remove(0);
+            world.execute(command);
+            world.fail_over();
+            world.send(Action::Resume);
+        },
+    ];
+    for end in endings {
+        let mut world = limited(1);
+        assert_eq!(world.fetch("x", 1), NONE);
+        world.produce("-");
+        world.pass(2000);
+        world.is_holding = true;
+        world.wait("x", exactly(1)).fetch.close();
+        end(&mut world);
+        assert_eq!(world.stored_in_flight(), 1);
+        world.is_holding = false;
+        world.settle();
+        world.pass(2000);
+        assert_eq!(world.stored_in_flight(), 0);
+        assert_eq!(world.fetch("x", 1), [0]);
+    }
+}
