@@ -72,6 +72,8 @@ const ROUTES: &[Route] = &[
     route!("POST", "/console/queue-send", pages::queues::jobs::send),
     route!("POST", "/console/queue-create", pages::queues::create),
     route!("POST", "/console/queue-alter", pages::queues::alter),
+    route!("POST", "/console/queue-pause", pages::queues::pause),
+    route!("POST", "/console/queue-resume", pages::queues::resume),
     route!("POST", "/console/queue-reset", pages::queues::reset),
     route!("POST", "/console/queue-delete", pages::queues::delete),
     route!("GET", "/console/dead-letters", pages::dead_letters::list),

@@ -93,6 +93,7 @@ pub struct Queue {
     /// The jobs that are not due yet; `None` in a list, and without Describe on the cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delayed: Option<i64>,
+    pub paused: bool,
 }
 
 /// Record counts by state. `None` means unknown, since Kafka reports only the lag.

@@ -61,6 +61,8 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     endpoint("PUT", "/queues/{queue}", "queue create", "[Config]"),
     endpoint("PATCH", "/queues/{queue}", "queue alter", "[Config]"),
     endpoint("DELETE", "/queues/{queue}", "queue delete", "[Outcome]"),
+    endpoint("POST", "/queues/{queue}/pause", "queue pause", "[Outcome]"),
+    endpoint("POST", "/queues/{queue}/resume", "queue resume", "[Outcome]"),
     endpoint("POST", "/queues/{queue}/undelete", "queue undelete", "[Outcome]"),
     endpoint("POST", "/queues/{queue}/reset", "queue reset", "[ResetOffset]"),
     endpoint("POST", "/queues/{queue}/redrive", "queue redrive", "Redrive"),

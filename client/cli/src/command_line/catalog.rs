@@ -47,7 +47,7 @@ const COMMANDS: [(Effect, &str); 3] = [
          kv quota,queue alter,queue create,quota set,topic alter,topic create,topic reassign,\
          user create,mirror alter,mirror check,mirror create,mirror pause,mirror resume,\
          topic undelete,queue undelete,queue retry,queue send,backup create,backup restore,\
-         schema config",
+         schema config,queue pause,queue resume",
     ),
     (
         Effect::Destructive,

@@ -17,6 +17,8 @@ pub(crate) enum Outcome {
     Deleted,
     Restored,
     Purged,
+    Paused,
+    Resumed,
     /// It was not there, which is not an error.
     Missing,
 }
@@ -66,6 +68,8 @@ fn sentence(outcome: Outcome, kind: &str, name: &str) -> String {
         Outcome::Deleted => format!("deleted {kind} {name}\n"),
         Outcome::Restored => format!("restored {kind} {name}\n"),
         Outcome::Purged => format!("purged {kind} {name}\n"),
+        Outcome::Paused => format!("paused {kind} {name}\n"),
+        Outcome::Resumed => format!("resumed {kind} {name}\n"),
         Outcome::Missing => format!("{kind} {name} does not exist\n"),
     }
 }

@@ -84,6 +84,8 @@ pub struct QueueDescription {
     pub topics: Vec<QueueTopic>,
     /// Empty without DescribeConfigs on the group.
     pub tags: Texts,
+    #[serde(default)]
+    pub is_paused: bool,
 }
 
 impl QueueDescription {

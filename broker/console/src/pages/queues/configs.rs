@@ -16,7 +16,10 @@ const MAIN: [(&str, &str); 5] = [
     (DEAD_LETTER_TOPIC, "Dead-letter topic"),
 ];
 
-const OTHERS: [(&str, &str); 9] = [
+const OTHERS: [(&str, &str); 12] = [
+    ("share.paused", "Paused"),
+    ("share.max.records.per.second", "Jobs a second"),
+    ("share.max.records.in.flight", "Jobs at once"),
     ("share.retry.backoff.max.ms", "Longest backoff"),
     ("share.record.max.age.ms", "Jobs expire after"),
     ("share.record.min.age.ms", "Delay of all jobs"),
@@ -48,6 +51,9 @@ fn value_in_words(name: &str, value: &str) -> String {
         ("share.ordering", "key") => "In order for each key",
         ("share.ordering", "none") => "Any order",
         ("share.delivery.count.limit", "32767") => "Unlimited",
+        ("share.max.records.per.second" | "share.max.records.in.flight", "0") => "Unlimited",
+        ("share.paused", "true") => "Yes",
+        ("share.paused", "false") => "No",
         ("share.auto.offset.reset", "earliest") => "The earliest record",
         ("share.auto.offset.reset", "latest") => "The next new record",
         ("share.acquire.mode", "record_limit") => "Never above the worker's limit",

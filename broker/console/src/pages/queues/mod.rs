@@ -18,7 +18,15 @@ use crate::ui::{self, Cell, Field, Page, Table, Tone};
 const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
 /// The flags that the forms for creating and changing a queue share.
-const CONFIGS: [&str; 4] = ["ordering", "max-deliveries", "lock-duration", "backoff"];
+const CONFIGS: [&str; 7] = [
+    "partitions",
+    "ordering",
+    "max-deliveries",
+    "lock-duration",
+    "backoff",
+    "max-rate",
+    "max-in-flight",
+];
 
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let view = View::<Vec<Queue>>::load(&request, CommandLine::new("queue list")).await?;
@@ -26,7 +34,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
         let id = &queue.group;
         let topics = queue.partitions.iter().map(|it| it.topic.as_str());
         let mut cells = vec![
-            Cell::link(id, link("queue", &[("id", id)])),
+            name_cell(queue),
             Cell::markup(view::topic_links(topics)),
             Cell::number(queue.workers.len() as i64),
         ];
@@ -66,6 +74,16 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     Ok(Page::new("queues", "Queues", body).tools(tools).live(3).into())
 }
 
+fn name_cell(queue: &Queue) -> Cell {
+    let (id, target) = (&queue.group, link("queue", &[("id", &queue.group)]));
+    if !queue.paused {
+        return Cell::link(id, target);
+    }
+    let name =
+        html! { a href=(target) { (ui::text(id)) } " " (ui::badge(Tone::Warning, "Paused")) };
+    Cell::markup(name).sorted_as(id)
+}
+
 fn counts(of: &QueueCounts) -> impl Iterator<Item = Cell> {
     let cells = [of.waiting, of.in_flight, of.retrying, of.dead].map(Cell::number);
     cells.into_iter().chain([duration_cell(oldest_ms(of))])
@@ -78,14 +96,18 @@ fn oldest_ms(of: &QueueCounts) -> Option<i64> {
 /// `blank` says what an empty field means.
 fn config_fields(blank: &str) -> Markup {
     let orderings = [("", blank), ("none", "Any order"), ("key", "In order for each key")];
+    let limit = |name, label| {
+        Field::new(name, label).placeholder(blank).hint("A number, or unlimited").text()
+    };
     html! {
         (Field::new("ordering", "Ordering").select(&orderings))
-        (Field::new("max-deliveries", "Deliveries before a record is dead")
-            .placeholder(blank)
-            .hint("A number, or unlimited")
-            .text())
+        (limit("max-deliveries", "Deliveries before a record is dead"))
         (Field::new("lock-duration", "Lock duration").placeholder(blank).hint("Such as 30s").text())
         (Field::new("backoff", "Backoff before the first retry").placeholder(blank).text())
+        .row {
+            (limit("max-rate", "Jobs a second"))
+            (limit("max-in-flight", "Jobs at once"))
+        }
     }
 }
 
@@ -125,7 +147,8 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
         Some(_) => "Job queue",
         None => "Kafka share group",
     };
-    let state = [("State", groups::state(state, "No workers connected")), ("Kind", ui::text(kind))];
+    let state = groups::state(if queue.paused { "Paused" } else { state }, "No workers connected");
+    let state = [("State", state), ("Kind", ui::text(kind))];
     let summary = html! {
         (ui::stats(&[
             ("Waiting", count(queue.counts.waiting)),
@@ -149,8 +172,17 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
         (view.command(&request))
     };
     let to = |action| link(action, &[("id", id)]);
-    let alter = ui::form(&request, to("queue-alter"), "Save", config_fields("Unchanged"));
+    let fields = html! {
+        (config_fields("Unchanged"))
+        (Field::new("partitions", "Partitions").placeholder("Unchanged").number())
+    };
+    let alter = ui::form(&request, to("queue-alter"), "Save", fields);
     let tools = html! {
+        @if queue.paused {
+            (ui::button(&request, to("queue-resume"), "Resume", Tone::Good))
+        } @else {
+            (ui::button(&request, to("queue-pause"), "Pause", Tone::Neutral))
+        }
         (jobs::send_dialog(&request, id))
         (ui::dialog(&request, "Configure", alter))
         (reset::dialog(&request, to("queue-reset")))
@@ -220,8 +252,7 @@ fn workers(request: &Request, queue: &Queue) -> Markup {
 
 pub(crate) async fn create(request: Request) -> Result<Response, Problem> {
     let (form, id) = (request.params(), request.params().required("id")?);
-    let line =
-        with_options(CommandLine::new("queue create").arg(id), form, &["topic", "partitions"]);
+    let line = with_options(CommandLine::new("queue create").arg(id), form, &["topic"]);
     let action = Action::new("Create queue", with_options(line, form, &CONFIGS));
     action.run(&request, link("queue", &[("id", id)])).await
 }
@@ -230,6 +261,18 @@ pub(crate) async fn alter(request: Request) -> Result<Response, Problem> {
     let (form, id) = (request.params(), request.params().required("id")?);
     let line = with_options(CommandLine::new("queue alter").arg(id), form, &CONFIGS);
     Action::new("Configure queue", line).run(&request, link("queue", &[("id", id)])).await
+}
+
+pub(crate) async fn pause(request: Request) -> Result<Response, Problem> {
+    let id = request.params().required("id")?;
+    let action = Action::new("Pause queue", CommandLine::new("queue pause").arg(id));
+    action.run(&request, link("queue", &[("id", id)])).await
+}
+
+pub(crate) async fn resume(request: Request) -> Result<Response, Problem> {
+    let id = request.params().required("id")?;
+    let action = Action::new("Resume queue", CommandLine::new("queue resume").arg(id));
+    action.run(&request, link("queue", &[("id", id)])).await
 }
 
 pub(crate) async fn reset(request: Request) -> Result<Response, Problem> {

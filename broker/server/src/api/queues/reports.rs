@@ -1,5 +1,6 @@
 //! Describes the definitions and the recent workers of queues.
 
+use synod_cluster::kafka_config::group_config_table::PAUSED;
 use synod_cluster::metadata::MetadataImage;
 use synod_cluster::metadata::queue::QueueImage;
 use synod_wire::jobs::JobError;
@@ -55,7 +56,8 @@ fn description(context: &Context, image: &MetadataImage, queue: &QueueImage) -> 
     }
     let shows_tags = context.may_also(DescribeConfigs, Group, &queue.name);
     let tags = if shows_tags { queue.tags.clone() } else { Default::default() };
-    QueueDescription { name: queue.name.clone(), kind: queue.kind, topics, tags }
+    let is_paused = queue.settings.get(PAUSED).is_some_and(|value| value == "true");
+    QueueDescription { name: queue.name.clone(), kind: queue.kind, topics, tags, is_paused }
 }
 
 /// Those that have used this broker.

@@ -10,7 +10,8 @@ use toml::Table;
 use super::plan::acls_if_enabled;
 use super::sections;
 use crate::access::admin_args::AdminArgs;
-use crate::commands::queue::configure::{DEAD_LETTER_TOPIC, own_configs};
+use crate::commands::queue::configure::own_configs;
+use crate::commands::queue::settings::{DEAD_LETTER_TOPIC, PAUSED, take_flags};
 use crate::reassignment::assignment;
 use crate::terminal::output::{Failure, all_well, complain, print};
 use crate::terminal::progress::Progress;
@@ -64,7 +65,7 @@ async fn add_queues(admin: &Admin, file: &mut Value) -> Result<(), Failure> {
     let definitions = admin.queue_definitions(None).await?;
     let groups = admin.groups().await?.into_iter().filter(|it| it.protocol_type == "share");
     for name in BTreeSet::from_iter(groups.map(|it| it.id).chain(definitions.keys().cloned())) {
-        let (configs, offsets) =
+        let (mut configs, offsets) =
             (own_configs(admin, &name).await?, admin.share_group_offsets(&name).await?);
         let defined =
             definitions.get(&name).into_iter().flat_map(|it| it.job_topics().map(String::as_str));
@@ -73,10 +74,16 @@ async fn add_queues(admin: &Admin, file: &mut Value) -> Result<(), Failure> {
             complain(&format!("warning: queue {name} is omitted, because it has no topic"));
             continue;
         }
-        let mut entry = json!({"topic": topics, "config": configs});
+        let mut entry = json!({"topic": topics});
         if !configs.contains_key(DEAD_LETTER_TOPIC) {
             entry["no-dead-letters"] = true.into();
         }
+        configs.remove(PAUSED);
+        for (flag, value) in take_flags(&mut configs) {
+            let number = value.parse::<i64>().ok().filter(|_| flag != "dead-letter-topic");
+            entry[flag] = number.map_or(value.into(), Value::from);
+        }
+        entry["config"] = json!(configs);
         file["queue"][name] = entry;
     }
     Ok(())

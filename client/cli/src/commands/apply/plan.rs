@@ -14,8 +14,9 @@ use super::sections::Sections;
 use super::users::{self, UserChange};
 use crate::commands::acl::QueueTopics;
 use crate::commands::group::config;
-use crate::commands::queue::configure::{self, DEAD_LETTER_ENABLE, DEAD_LETTER_TOPIC, NewQueue};
+use crate::commands::queue::configure::{self, NewQueue};
 use crate::commands::queue::needs;
+use crate::commands::queue::settings::{DEAD_LETTER_ENABLE, DEAD_LETTER_TOPIC};
 use crate::commands::schema::declared::SubjectChange;
 use crate::commands::topic::alter::resize;
 use crate::commands::topic::apply as topics;
@@ -48,6 +49,7 @@ struct Change {
 enum Work {
     Replicas(String, i16),
     Queue(NewQueue),
+    Partitions(String, i32),
     Subject(Box<SubjectChange>),
     Quota(QuotaEntity, String, Option<f64>),
     AddAcls(Vec<Acl>),
@@ -82,7 +84,7 @@ impl Plan {
             false => admin.acls().await?,
         };
         let users = users::changes(admin, &sections.users, prunes).await?;
-        plan.warnings = users::unknown(admin, &acls, &users).await;
+        plan.warnings.extend(users::unknown(admin, &acls, &users).await);
         plan.add_acls(&BTreeSet::from_iter(found), &acls, prunes);
         // After the ACLs, so that a new user never has more access than the file gives it.
         for change in users {
@@ -148,6 +150,7 @@ impl Plan {
         if is_new {
             configure::add_defaults(admin, &mut queue).await?;
         }
+        self.add_partitions(admin, &queue, declared).await?;
         let NewQueue { group, topics, changes, .. } = &mut queue;
         for name in own.keys().filter(|it| !needs::keeps_config(group, &own, it)) {
             changes.entry(name.clone()).or_default();
@@ -186,6 +189,39 @@ impl Plan {
                 false => config::alter(admin, group, changes, true).await.err(),
             };
             self.add(diff, Work::Queue(queue), error);
+        }
+        Ok(())
+    }
+
+    /// Grows the existing topics of a queue, unless their own sections have a number.
+    async fn add_partitions(
+        &mut self,
+        admin: &Admin,
+        queue: &NewQueue,
+        declared: &mut [WantedTopic],
+    ) -> Result<(), Failure> {
+        let Some(to) = queue.partitions else { return Ok(()) };
+        let metadata = admin.cluster().all_topics().await?;
+        for name in &queue.topics {
+            if let Some(topic) = declared.iter_mut().find(|topic| topic.name == *name)
+                && (topic.partitions.is_some() || metadata.topic(name).is_none())
+            {
+                topic.partitions.get_or_insert(to);
+                continue;
+            }
+            let Some(from) = metadata.topic(name).map(|topic| topic.partitions.len() as i32) else {
+                continue;
+            };
+            if from < to {
+                let diff = vec![format!("~ partitions of topic {name} {from} -> {to}")];
+                let error = admin.check_partitions(name, to).await.err().map(Failure::from);
+                self.add(diff, Work::Partitions(name.clone(), to), error);
+            } else if from > to {
+                self.warnings.push(format!(
+                    "queue {} wants {to} partitions, but topic {name} keeps its {from}",
+                    queue.group
+                ));
+            }
         }
         Ok(())
     }
@@ -264,6 +300,12 @@ impl Work {
                 complain(&format!("reassigning {topic}; see synod cluster reassignments"));
             }
             Self::Queue(queue) => configure::set_up(admin, queue).await?,
+            // Another queue of the topic may have added them.
+            Self::Partitions(topic, count) => {
+                if admin.topic(topic).await?.partitions.len() < *count as usize {
+                    admin.create_partitions(topic, *count).await?;
+                }
+            }
             Self::Subject(change) => change.apply(admin).await?,
             Self::Quota(entity, key, value) => admin.alter_quotas(entity, &[(key, *value)]).await?,
             Self::AddAcls(acls) => admin.create_acls(acls).await?,

@@ -15,7 +15,7 @@ use crate::commands::schema::declared::{self, DeclaredSubject};
 use crate::commands::{acl, diagnostics, quota};
 
 const QUEUE_KEYS: &str = "topic partitions ordering max-deliveries lock-duration backoff \
-    max-backoff dead-letter-topic no-dead-letters config";
+    max-backoff max-rate max-in-flight dead-letter-topic no-dead-letters config";
 const ACL_KEYS: &str = "operation producer consumer sender worker operator topic group queue \
     transactional-id cluster prefixed host";
 const QUOTA_KEYS: &str = "for-user each-user for-client each-client for-ip each-ip";

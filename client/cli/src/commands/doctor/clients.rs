@@ -36,13 +36,17 @@ async fn queues(admin: &Admin) -> Vec<Finding> {
     // While a broker is down, the command fails with a partial result.
     let output = CommandLine::new("queue list").run(admin).await.unwrap_or_else(|it| it.output);
     let mut findings = Vec::new();
-    for Queue { group, counts, members, .. } in &*output.report::<Vec<Queue>>().unwrap_or_default()
-    {
+    for queue in &*output.report::<Vec<Queue>>().unwrap_or_default() {
+        let Queue { group, counts, workers, .. } = queue;
         let subject = format!("queue {group}");
         let is_late = counts.oldest_seconds.is_none_or(|it| it >= LATE_SECONDS);
-        // Workers that use HTTP are not members.
-        let has_worker = !members.is_empty() || counts.in_flight > Some(0);
-        if let Some(waiting @ 1..) = counts.waiting.filter(|_| is_late && !has_worker) {
+        let has_worker = !workers.is_empty() || counts.in_flight > Some(0);
+        if queue.paused {
+            let waiting =
+                counts.waiting.map(|count| format!(", and {} waiting", counted(count, "job")));
+            let detail = format!("paused{}", waiting.unwrap_or_default());
+            findings.push(Finding::new("queue", &subject, Status::Warning, detail));
+        } else if let Some(waiting @ 1..) = counts.waiting.filter(|_| is_late && !has_worker) {
             let detail = format!("{} waiting, and no worker", counted(waiting, "job"));
             findings.push(Finding::new("queue", &subject, Status::Warning, detail));
         }

@@ -1,4 +1,4 @@
-//! `synod queue create` and `alter`
+//! `synod queue create`, `alter`, `pause` and `resume`
 //!
 //! Synod carries out each in one step. Apache Kafka, a cluster before version 9 and a plain share
 //! group need several requests of Kafka's API.
@@ -10,26 +10,25 @@ use synod_client::Error;
 use synod_client::admin::{Admin, ConfigChange, ConfigResource, NewTopic};
 use synod_client::cluster::{Isolation, OffsetSpec};
 use synod_wire::ErrorCode;
-use synod_wire::jobs::{UNLIMITED_DELIVERIES, delay_topic};
+use synod_wire::jobs::delay_topic;
 use synod_wire::queues::{
     Creation, QueueChange, QueueCommand, QueueDescription, default_dead_letter_topic, is_fifo,
 };
 use synod_wire::schedule::TARGET;
 use synod_wire::security::Escaped;
 
+use super::settings::{
+    DEAD_LETTER_COPY, DEAD_LETTER_ENABLE, DEAD_LETTER_TOPIC, ISOLATION, OFFSET_RESET, ORDERING,
+    PAUSED, QueueSettings,
+};
+use super::topics;
 use crate::access::admin_args::AdminArgs;
 use crate::arguments::complete;
-use crate::arguments::units::{parse_milliseconds, parse_setting};
 use crate::commands::group;
 use crate::commands::group::config::{self, Changes};
+use crate::terminal::each::{Outcome, for_each};
 use crate::terminal::output::{Failure, all_well, complain, warn};
-
-pub(crate) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
-pub(crate) const DEAD_LETTER_COPY: &str = "errors.deadletterqueue.copy.record.enable";
-pub(crate) const DEAD_LETTER_ENABLE: &str = "errors.deadletterqueue.group.enable";
-pub(crate) const ISOLATION: &str = "share.isolation.level";
-pub(crate) const ORDERING: &str = "share.ordering";
-pub(crate) const OFFSET_RESET: &str = "share.auto.offset.reset";
+use crate::terminal::prompt;
 
 /// Arguments of `queue create`.
 #[derive(Debug, Args)]
@@ -52,7 +51,7 @@ pub struct CreateArgs {
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub partitions: Option<i32>,
     #[command(flatten)]
-    configs: Configs,
+    configs: QueueSettings,
     #[command(flatten)]
     admin: AdminArgs,
 }
@@ -63,64 +62,31 @@ pub struct AlterArgs {
     /// Id of the share group
     #[arg(add = complete::groups())]
     pub group: String,
+    /// Add partitions to each of the queue's topics, up to this number
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
+    partitions: Option<i32>,
     #[command(flatten)]
-    configs: Configs,
+    configs: QueueSettings,
     /// Reset a group config to its default; may be repeated
     #[arg(short, long, value_name = "NAME")]
     pub unset: Vec<String>,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     admin: AdminArgs,
 }
 
+/// Arguments of `queue pause` and `queue resume`.
 #[derive(Debug, Args)]
-struct Configs {
-    /// Deliver records with the same key one at a time and in order, or in any order
-    #[arg(long, value_parser = ["key", "none"])]
-    ordering: Option<String>,
-    /// Give up on a record after this many deliveries, or never with "unlimited"
-    #[arg(long, value_name = "N", value_parser = parse_deliveries)]
-    max_deliveries: Option<u16>,
-    /// Deliver a record again if its worker does not respond for this long, up to 12h
-    #[arg(long, value_name = "DURATION", value_parser = parse_milliseconds)]
-    lock_duration: Option<u32>,
-    /// Wait this long before the first retry, and twice as long before each further one
-    #[arg(long, value_name = "DURATION", value_parser = parse_milliseconds)]
-    backoff: Option<u32>,
-    /// Wait at most this long before a retry
-    #[arg(long, value_name = "DURATION", value_parser = parse_milliseconds)]
-    max_backoff: Option<u32>,
-    /// Copy dead letters to this topic, which is created if necessary
-    #[arg(long, value_name = "TOPIC")]
-    dead_letter_topic: Option<String>,
-    /// Skip dead letters instead of copying them to a topic
-    #[arg(long, conflicts_with = "dead_letter_topic")]
-    no_dead_letters: bool,
-    /// Set any group config; may be repeated
-    #[arg(short, long, alias = "config", value_name = "NAME=VALUE", value_parser = parse_setting)]
-    set: Vec<(String, String)>,
-}
-
-fn parse_deliveries(text: &str) -> Result<u16, &'static str> {
-    let count = if text == "unlimited" { Ok(UNLIMITED_DELIVERIES) } else { text.parse() };
-    count.or(Err("expected a number up to 32766, or unlimited"))
-}
-
-impl Configs {
-    fn changes(self) -> Changes {
-        let plain = |ms: Option<u32>| ms.map(|ms| ms.to_string());
-        let flags = [
-            (ORDERING, self.ordering),
-            ("share.delivery.count.limit", self.max_deliveries.map(|it| it.to_string())),
-            ("share.record.lock.duration.ms", plain(self.lock_duration)),
-            ("share.retry.backoff.ms", plain(self.backoff)),
-            ("share.retry.backoff.max.ms", plain(self.max_backoff)),
-            (DEAD_LETTER_COPY, self.dead_letter_topic.is_some().then(|| "true".into())),
-            (DEAD_LETTER_TOPIC, self.dead_letter_topic),
-        ];
-        let flags = flags.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
-        let set = flags.chain(self.set).map(|(name, value)| (name, Some(value)));
-        set.chain(self.no_dead_letters.then(|| (DEAD_LETTER_TOPIC.into(), None))).collect()
-    }
+#[command(after_help = "\
+A paused queue still accepts jobs, and its workers finish those that they hold.")]
+pub struct PauseArgs {
+    /// Id of the share group
+    #[arg(add = complete::groups())]
+    group: String,
+    #[command(flatten)]
+    admin: AdminArgs,
 }
 
 /// A queue to create or complete.
@@ -128,7 +94,7 @@ pub(crate) struct NewQueue {
     pub(crate) group: String,
     /// Empty: those that it has, or else the one with its name.
     pub(crate) topics: Vec<String>,
-    partitions: Option<i32>,
+    pub(crate) partitions: Option<i32>,
     pub(crate) changes: Changes,
 }
 
@@ -190,6 +156,17 @@ pub(super) async fn create(args: CreateArgs) -> Result<(), Failure> {
     queue.choose_topics(definition(&admin, &queue.group).await?.as_ref());
     add_defaults(&admin, &mut queue).await?;
     set_up(&admin, &queue).await?;
+    if let Some(count) = queue.partitions {
+        for name in &queue.topics {
+            let found = admin.topic(name).await.map(|topic| topic.partitions.len());
+            if let Some(found) = found.ok().filter(|found| *found != count as usize) {
+                complain(&format!(
+                    "topic {name} exists, and keeps its {found} partitions; `synod queue alter \
+                     --partitions` adds some"
+                ));
+            }
+        }
+    }
     config::show_changes(&output, queue.changes)
 }
 
@@ -253,16 +230,59 @@ pub(crate) async fn set_up(admin: &Admin, queue: &NewQueue) -> Result<(), Failur
 pub(super) async fn alter(args: AlterArgs) -> Result<(), Failure> {
     let mut changes: Changes = args.unset.into_iter().map(|name| (name, None)).collect();
     changes.extend(args.configs.changes());
-    if changes.is_empty() {
+    if changes.is_empty() && args.partitions.is_none() {
         return Err(Failure::usage("nothing to change: see synod queue alter --help"));
     }
     let (admin, group) = (args.admin.admin().await?, &args.group);
-    if let Some(queue) = definition(&admin, group).await? {
+    let mut growing = Vec::new();
+    if let Some(count) = args.partitions {
+        growing = topics_to_grow(&admin, group, count).await?;
+        let consequence = format!(
+            "Topic {} will have {count} partitions. They cannot be removed, and keys will map to \
+             other partitions.",
+            growing.join(", ")
+        );
+        prompt::confirm_on_terminal(args.yes || growing.is_empty(), &consequence)?;
+    }
+    if !changes.is_empty() {
+        change(&admin, group, &changes).await?;
+    }
+    if let Some(count) = args.partitions {
+        for topic in growing {
+            admin.create_partitions(&topic, count).await?;
+        }
+        changes.insert("partitions".into(), Some(count.to_string()));
+    }
+    config::show_changes(&args.admin, changes)
+}
+
+/// The queue's topics that have fewer partitions. Fails unless all can have that many.
+async fn topics_to_grow(admin: &Admin, group: &str, count: i32) -> Result<Vec<String>, Failure> {
+    let mut growing = Vec::new();
+    for topic in topics::of(admin, group).await? {
+        if admin.topic(&topic).await?.partitions.len() != count as usize {
+            admin.check_partitions(&topic, count).await?;
+            growing.push(topic);
+        }
+    }
+    Ok(growing)
+}
+
+pub(super) async fn set_paused(args: PauseArgs, is_paused: bool) -> Result<(), Failure> {
+    let changes = Changes::from([(PAUSED.into(), is_paused.then(|| "true".into()))]);
+    change(&args.admin.admin().await?, &args.group, &changes).await?;
+    let outcome = if is_paused { Outcome::Paused } else { Outcome::Resumed };
+    for_each(args.admin.json, "queue", &[args.group], |_| async move { Ok(outcome) }).await
+}
+
+/// Changes the configs of a queue or a plain share group that exists.
+async fn change(admin: &Admin, group: &str, changes: &Changes) -> Result<(), Failure> {
+    if let Some(queue) = definition(admin, group).await? {
         let target = changes.get(DEAD_LETTER_TOPIC).and_then(Option::as_ref);
         check_dead_letter_topic(target, &Vec::from_iter(queue.job_topics().cloned()))?;
-        let command = QueueCommand::ChangeQueue(change_of(group, &changes).into());
+        let command = QueueCommand::ChangeQueue(change_of(group, changes).into());
         admin.job_command::<bool>(group, &command).await?;
-        return config::show_changes(&args.admin, changes);
+        return Ok(());
     }
     if admin
         .share_group(group)
@@ -275,9 +295,7 @@ pub(super) async fn alter(args: AlterArgs) -> Result<(), Failure> {
         )));
     }
     let partitions = admin.share_group_offsets(group).await.unwrap_or_default().into_keys();
-    apply(&admin, group, &Vec::from_iter(partitions.map(|it| it.topic.to_string())), &changes)
-        .await?;
-    config::show_changes(&args.admin, changes)
+    apply(admin, group, &Vec::from_iter(partitions.map(|it| it.topic.to_string())), changes).await
 }
 
 /// The configs that a group sets itself.

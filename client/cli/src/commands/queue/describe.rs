@@ -13,6 +13,7 @@ use synod_wire::queues::{QueueDescription, RecentWorker};
 use synod_wire::security::Escaped;
 
 use super::configure::{definition, own_configs};
+use super::settings::take_flags;
 use crate::arguments::schedule;
 use crate::commands::group::args::{DescribeArgs, ListArgs};
 use crate::commands::group::unlisted;
@@ -74,7 +75,9 @@ pub(super) async fn list(args: ListArgs) -> Result<(), Failure> {
             let topics = Vec::from_iter(topics).join(",");
             queue.counts.after([queue.group.clone(), topics, queue.workers.len().to_string()])
         };
-        print_counts(["GROUP", "TOPICS", "WORKERS"], queues.iter().map(row).collect())
+        print_counts(["GROUP", "TOPICS", "WORKERS"], queues.iter().map(row).collect())?;
+        let mut paused = queues.iter().filter(|queue| queue.paused);
+        paused.try_for_each(|queue| print(&format!("queue {} is paused\n", Escaped(&queue.group))))
     })?;
     all_well(errors)
 }
@@ -181,6 +184,7 @@ async fn examine(
         partitions,
         configs: None,
         delayed: None,
+        paused: definition.is_some_and(|it| it.is_paused),
     })
 }
 
@@ -239,6 +243,9 @@ fn print_queue(queue: &Queue) -> Result<(), Failure> {
     print(&format!(
         "queue {group}  state {state}  coordinator {coordinator}  members {members}  lag {lag}\n"
     ))?;
+    if queue.paused {
+        print(&format!("  paused; `synod queue resume {group}` delivers its jobs again\n"))?;
+    }
     if let Some(count) = queue.delayed.filter(|count| *count > 0) {
         print(&format!("  {count} more jobs are delayed\n"))?;
     }
@@ -249,7 +256,11 @@ fn print_queue(queue: &Queue) -> Result<(), Failure> {
         let owner = if *owned { "" } else { ", not created for this queue" };
         print(&format!("  topic {} has its {role}{owner}\n", Escaped(name)))?;
     }
-    for (name, value) in queue.configs.iter().flatten() {
+    let mut configs = queue.configs.clone().unwrap_or_default();
+    for (flag, value) in take_flags(&mut configs) {
+        print(&format!("  --{flag} {}\n", Escaped(&value)))?;
+    }
+    for (name, value) in &configs {
         print(&format!("  {}={}\n", Escaped(name), Escaped(value)))?;
     }
     let row = |it: &QueuePartition| {

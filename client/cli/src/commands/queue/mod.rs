@@ -14,6 +14,7 @@ mod redrive;
 mod report;
 mod reset;
 mod send;
+pub(crate) mod settings;
 mod topics;
 mod work;
 mod work_group;
@@ -33,8 +34,12 @@ use crate::terminal::prompt::Confirmable;
 pub enum QueueCommand {
     /// Create a queue: a share group, its topic and its dead-letter topic
     Create(configure::CreateArgs),
-    /// Change the ordering, retries or dead-letter topic of a queue
+    /// Change the ordering, retries, limits, partitions or dead-letter topic of a queue
     Alter(configure::AlterArgs),
+    /// Stop delivering the jobs of a queue
+    Pause(configure::PauseArgs),
+    /// Deliver the jobs of a paused queue again
+    Resume(configure::PauseArgs),
     /// Send one job to a queue
     Send(send::SendArgs),
     /// Show the oldest unfinished jobs of a queue, without taking them
@@ -74,6 +79,8 @@ pub(crate) async fn run(command: QueueCommand) -> Result<(), Failure> {
     match command {
         QueueCommand::Create(args) => configure::create(args).await,
         QueueCommand::Alter(args) => configure::alter(args).await,
+        QueueCommand::Pause(args) => configure::set_paused(args, true).await,
+        QueueCommand::Resume(args) => configure::set_paused(args, false).await,
         QueueCommand::Send(args) => Box::pin(send::run(args)).await,
         QueueCommand::Peek(args) => Box::pin(peek::run(args)).await,
         QueueCommand::Work(args) => Box::pin(work::run(args)).await,

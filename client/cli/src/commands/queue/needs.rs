@@ -7,8 +7,9 @@ use synod_client::admin::Admin;
 use synod_wire::queues::{FINISHED_RETENTION, QueueKind, TopicRole, is_fifo};
 use synod_wire::schedule::TARGET;
 
-use super::configure::{
+use super::settings::{
     DEAD_LETTER_COPY, DEAD_LETTER_ENABLE, DEAD_LETTER_TOPIC, ISOLATION, OFFSET_RESET, ORDERING,
+    PAUSED,
 };
 
 /// `queue create` sets these.
@@ -34,6 +35,8 @@ const OF_SQS_TOPIC: [&str; 6] = [
 /// Whether a queue with these group configs keeps one of them.
 pub(crate) fn keeps_config(queue: &str, own: &BTreeMap<String, String>, name: &str) -> bool {
     OF_EVERY_QUEUE.contains(&name)
+        // A deployment must not end the pause that an operator has begun.
+        || name == PAUSED
         || name.starts_with("sqs.")
         || (name == ISOLATION && own.get(name).is_some_and(|level| level == "read_committed"))
         || (name == ORDERING && is_fifo(queue))

@@ -11,8 +11,9 @@ use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
 use synod_client::consumer::{ConsumerRecord, Start};
 use synod_wire::jobs::{ADDRESS, Command, Queue};
 
-use super::configure::{ISOLATION, definition};
+use super::configure::definition;
 use super::letter::{POLL_TIMEOUT, consumer};
+use super::settings::ISOLATION;
 use super::topics;
 use crate::access::admin_args::AdminArgs;
 use crate::arguments::complete;

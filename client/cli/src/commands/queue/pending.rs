@@ -15,7 +15,8 @@ use synod_client::consumer::CommittedOffset;
 use synod_wire::jobs::{Command, Queue};
 use synod_wire::queues::TopicRole;
 
-use super::configure::{DEAD_LETTER_TOPIC, definition, own_configs};
+use super::configure::{definition, own_configs};
+use super::settings::DEAD_LETTER_TOPIC;
 
 /// Kafka's default limit for the metadata of an offset.
 const METADATA_SIZE: usize = 4096;

@@ -8,8 +8,8 @@ use synod_client::consumer::{Acknowledgement, ShareConsumer, ShareRecord};
 use synod_wire::ErrorCode;
 use synod_wire::jobs::{Command, Queue, UNLIMITED_DELIVERIES};
 
-use super::configure::DEAD_LETTER_TOPIC;
 use super::job::Ended;
+use super::settings::DEAD_LETTER_TOPIC;
 use crate::terminal::output::{Failure, complain, print};
 
 /// What `--json` prints for each job.

@@ -9,7 +9,8 @@ use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
 use synod_client::consumer::ShareConsumer;
 use tokio::time::{Instant, sleep};
 
-use super::configure::{DEAD_LETTER_TOPIC, own_configs};
+use super::configure::own_configs;
+use super::settings::DEAD_LETTER_TOPIC;
 use crate::terminal::output::Failure;
 
 /// How often an idle worker checks whether the queue is empty.
