@@ -78,6 +78,7 @@ const ROUTES: &[Route] = &[
     route!("POST", "/console/queue-delete", pages::queues::delete),
     route!("GET", "/console/dead-letters", pages::dead_letters::list),
     route!("POST", "/console/queue-redrive", pages::dead_letters::redrive),
+    route!("POST", "/console/queue-discard", pages::dead_letters::discard_matching),
     route!("POST", "/console/dead-letter-retry", pages::dead_letters::retry),
     route!("POST", "/console/dead-letter-discard", pages::dead_letters::discard),
     route!("POST", "/console/queue-purge", pages::queues::purge),

@@ -48,7 +48,6 @@ pub use commands::mirror::MirrorCommand;
 pub use commands::produce::ProduceArgs;
 pub use commands::profile::ProfileArgs;
 pub use commands::queue::QueueCommand;
-pub use commands::queue::pending::PendingLetters;
 pub use commands::quota::QuotaCommand;
 pub use commands::schema::SchemaCommand;
 pub use commands::topic::args::TopicCommand;

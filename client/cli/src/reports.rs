@@ -153,9 +153,9 @@ pub struct QueuePartition {
     pub error: Option<String>,
 }
 
-/// The result of `queue send`. A delayed job is in the topic for those.
+/// Where a job is, as the result of `queue send`. A delayed job is in the topic for those.
 #[derive(Debug, Serialize)]
-pub struct SentJob {
+pub struct JobPosition {
     pub topic: String,
     pub partition: i32,
     pub offset: i64,
@@ -169,6 +169,28 @@ impl Serialize for QueueJob {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         crate::records::json::serializable(&self.0).serialize(serializer)
     }
+}
+
+/// The result of `queue dead`.
+#[derive(Debug, Serialize)]
+pub struct DeadLetters {
+    /// The dead-letter topics that were read, the current one last.
+    pub topics: Vec<String>,
+    /// All pending dead letters that match.
+    pub count: u64,
+    /// The newest of them.
+    pub letters: Vec<DeadLetter>,
+}
+
+/// A job that has failed for the last time.
+#[derive(Debug, Serialize)]
+pub struct DeadLetter {
+    /// As it is in the dead-letter topic.
+    pub record: QueueJob,
+    pub reason: Option<String>,
+    pub delivery_count: Option<i64>,
+    /// Where the job was in the queue.
+    pub origin: Option<JobPosition>,
 }
 
 /// The result of `queue redrive`.

@@ -65,6 +65,7 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     endpoint("POST", "/queues/{queue}/resume", "queue resume", "[Outcome]"),
     endpoint("POST", "/queues/{queue}/undelete", "queue undelete", "[Outcome]"),
     endpoint("POST", "/queues/{queue}/reset", "queue reset", "[ResetOffset]"),
+    endpoint("GET", "/queues/{queue}/dead", "queue dead", "DeadLetters"),
     endpoint("POST", "/queues/{queue}/redrive", "queue redrive", "Redrive"),
     endpoint("POST", "/queues/{queue}/retry", "queue retry", "Redrive"),
     endpoint("POST", "/queues/{queue}/discard", "queue discard", "Redrive"),

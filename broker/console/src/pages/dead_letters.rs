@@ -1,24 +1,30 @@
 //! The dead letters of a queue, and their redrive.
 
-use std::cmp::Reverse;
+use maud::{Markup, html};
+use synod_cli::CommandLine;
+use synod_cli::reports::{DeadLetter, DeadLetters, JobPosition, QueueJob, RedriveCounts};
 
-use maud::html;
-use synod_cli::reports::RedriveCounts;
-use synod_cli::{CommandLine, PendingLetters};
-use synod_client::consumer::ConsumerRecord;
-
-use super::newest::{self, excerpt, header, record_link, text_header};
+use super::newest::{excerpt, record_link};
 use super::queues::{self, Tab};
-use super::view::{View, count, equivalent, signed, with_options};
+use super::view::{View, count, signed, with_options};
 use crate::action::Action;
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
-use crate::ui::{self, Cell, Table, Tone, format};
+use crate::ui::{self, Cell, Field, Table, Tone, format};
+
+/// The flags that choose dead letters.
+const FILTERS: [&str; 4] = ["reason", "key", "since", "until"];
+
+const SHOWN_COUNT: usize = 200;
+
+/// Bytes of the longest name of a topic.
+const TOPIC_LENGTH: usize = 249;
 
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let id = request.params().required("id")?;
-    let admin = request.admin().await?;
-    let topics = PendingLetters::topics(&admin, id).await?;
+    let line = filtered("queue dead", &request)?.option("count", SHOWN_COUNT);
+    let view = View::<DeadLetters>::load(&request, line).await?;
+    let DeadLetters { topics, count, letters } = &*view.report;
     let Some(topic) = topics.last() else {
         let alter = CommandLine::new("queue alter").arg(id).option("dead-letter-topic", "TOPIC");
         let advice = html! {
@@ -29,52 +35,73 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
             queues::page(id, Tab::DeadLetters, ui::empty("No dead-letter topic", advice)).into()
         );
     };
-    let mut rows = Vec::new();
-    let mut is_all = true;
-    for topic in &topics {
-        // A user who may not see the progress of redrives sees all dead letters.
-        let pending = PendingLetters::load(&admin, id, topic).await.unwrap_or_default();
-        is_all &= newest::read(&request, topic, &mut |letter| {
-            let is_pending =
-                pending.get(&letter.partition).is_none_or(|it| it.contains(letter.offset));
-            if is_pending && text_header(letter, "__dlq.errors.group") == Some(id) {
-                rows.push((Reverse((letter.timestamp, letter.offset)), row(&request, id, letter)));
-            }
-        })
-        .await?;
-    }
-    rows.sort_by_key(|row| row.0);
-    let redrive = link("queue-redrive", &[("id", id)]);
+    let filters = given_filters(&request);
+    let to = |action| link(action, &[&[("id", id)], &filters[..]].concat());
     let tools = html! {
         a .button href=(link("topic", &[("name", topic)])) { "Search " (ui::text(topic)) }
-        @if !rows.is_empty() || !is_all { (ui::button(&request, redrive, "Redrive", Tone::Good)) }
+        @if *count > 0 {
+            (ui::button(&request, to("queue-redrive"), &format!("Redrive {count}"), Tone::Good))
+            (ui::button(&request, to("queue-discard"), &format!("Discard {count}"), Tone::Bad))
+        }
     };
-    let advice =
-        "A record appears here when a worker rejects it, or when it reaches the delivery limit.";
+    let advice = if filters.is_empty() {
+        "A record appears here when a worker rejects it, or when it reaches the delivery limit."
+    } else {
+        "None matches the filter."
+    };
     let table =
         Table::new(&request, &["Time", "Key", "Value", "Reason", "#Deliveries", "Origin", ""])
             .empty(ui::empty("No dead letters", html! { p { (advice) } }));
     let body = html! {
-        @if !is_all { (ui::notice(Tone::Neutral, html! { "Only the newest dead letters are listed." })) }
-        (table.rows(rows.into_iter().map(|row| row.1).collect()))
-        (equivalent(&request, &CommandLine::new("consume").arg(topic).flag("exit").flag("json")))
+        (filter_form(&request, id))
+        @if *count > letters.len() as u64 {
+            p .muted { "The newest " (letters.len()) " of " (count) " are listed." }
+        }
+        (table.rows(letters.iter().map(|letter| row(&request, id, letter)).collect()))
+        (view.command(&request))
     };
     Ok(queues::page(id, Tab::DeadLetters, body).tools(tools).into())
 }
 
-fn row(request: &Request, id: &str, letter: &ConsumerRecord) -> Vec<Cell> {
-    let field = |name| text_header(letter, &format!("__dlq.errors.{name}"));
-    let origin = || {
-        // Any producer can write these headers, so only the length of a topic name is taken.
-        let topic = field("topic").filter(|topic| topic.len() < 250)?;
-        let (partition, offset) =
-            (field("partition")?.parse().ok()?, field("offset")?.parse().ok()?);
-        let label = format!("{topic}-{partition} at {offset}");
-        Some(Cell::link(label, record_link(topic, partition, offset)))
+fn given_filters(request: &Request) -> Vec<(&'static str, &str)> {
+    FILTERS.into_iter().filter_map(|name| Some((name, request.params().get(name)?))).collect()
+}
+
+fn filtered(command: &str, request: &Request) -> Result<CommandLine, Problem> {
+    let line = CommandLine::new(command).arg(request.params().required("id")?);
+    Ok(with_options(line, request.params(), &FILTERS))
+}
+
+fn filter_form(request: &Request, id: &str) -> Markup {
+    let field = |name, label, example| {
+        let value = request.params().get(name).unwrap_or_default();
+        Field::new(name, label).value(value).placeholder(example).text()
     };
-    let own = record_link(&letter.topic, letter.partition, letter.offset);
-    let position = format!("{}:{}", letter.partition, letter.offset);
-    let to = |action| link(action, &[("id", id), ("letter", &position), ("from", &letter.topic)]);
+    html! {
+        form .fields role="search" {
+            (ui::hidden("id", id))
+            .row {
+                (field("reason", "Reason contains", "timeout"))
+                (field("key", "Key", ""))
+                (field("since", "Died since", "-1h"))
+                (field("until", "Died before", "2026-01-31T12:00:00"))
+                button .button { "Filter" }
+            }
+        }
+    }
+}
+
+fn row(request: &Request, id: &str, letter: &DeadLetter) -> Vec<Cell> {
+    let QueueJob(record) = &letter.record;
+    // Any producer can write the headers that the origin is read from.
+    let origin = letter.origin.as_ref().filter(|origin| origin.topic.len() <= TOPIC_LENGTH);
+    let origin = origin.map(|JobPosition { topic, partition, offset }| {
+        let label = format!("{topic}-{partition} at {offset}");
+        Cell::link(label, record_link(topic, *partition, *offset))
+    });
+    let own = record_link(&record.topic, record.partition, record.offset);
+    let position = format!("{}:{}", record.partition, record.offset);
+    let to = |action| link(action, &[("id", id), ("letter", &position), ("from", &record.topic)]);
     let actions = html! {
         div .actions {
             (ui::button(request, to("dead-letter-retry"), "Retry", Tone::Neutral))
@@ -82,19 +109,19 @@ fn row(request: &Request, id: &str, letter: &ConsumerRecord) -> Vec<Cell> {
         }
     };
     vec![
-        Cell::link(format::time(letter.timestamp), own),
-        excerpt(letter.key.as_ref()),
-        excerpt(letter.value.as_ref()),
-        excerpt(header(letter, "__dlq.errors.reason").or(header(letter, "__dlq.errors.message"))),
-        Cell::number(field("delivery.count").and_then(|count| count.parse::<i64>().ok())),
-        origin().unwrap_or_else(|| Cell::text("")),
+        Cell::link(format::time(record.timestamp), own),
+        excerpt(record.key.as_ref()),
+        excerpt(record.value.as_ref()),
+        Cell::text(letter.short_reason().unwrap_or_default()),
+        Cell::number(letter.delivery_count),
+        origin.unwrap_or_else(|| Cell::text("")),
         Cell::markup(actions),
     ]
 }
 
 pub(crate) async fn redrive(request: Request) -> Result<Response, Problem> {
     let id = request.params().required("id")?;
-    let line = CommandLine::new("queue redrive").arg(id);
+    let line = filtered("queue redrive", &request)?;
     let mut action = Action::new("Redrive dead letters", line.clone())
         .destructive("The jobs return to this queue, and are deleted from the dead-letter topic.");
     if !Action::is_confirmed(&request) {
@@ -103,6 +130,22 @@ pub(crate) async fn redrive(request: Request) -> Result<Response, Problem> {
             ("Records to move", count(signed(counted.moved))),
             ("Skipped, because the original is gone", count(signed(counted.skipped))),
         ]));
+    }
+    action.run(&request, link("dead-letters", &[("id", id)])).await
+}
+
+pub(crate) async fn discard_matching(request: Request) -> Result<Response, Problem> {
+    let id = request.params().required("id")?;
+    let mut line = filtered("queue discard", &request)?;
+    if given_filters(&request).is_empty() {
+        line = line.flag("all");
+    }
+    let mut action = Action::new("Discard dead letters", line.clone())
+        .destructive("The jobs are not retried, and a redrive leaves them out.");
+    if !Action::is_confirmed(&request) {
+        let counted = View::<RedriveCounts>::dry_run(&request, &line).await?.report;
+        action =
+            action.preview(ui::stats(&[("Records to discard", count(signed(counted.discarded)))]));
     }
     action.run(&request, link("dead-letters", &[("id", id)])).await
 }

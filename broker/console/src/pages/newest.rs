@@ -1,4 +1,4 @@
-//! The newest records of a topic, for the pages of dead letters and scheduled records.
+//! The newest records of a topic, for the page of scheduled records.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

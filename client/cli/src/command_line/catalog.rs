@@ -39,7 +39,8 @@ const COMMANDS: [(Effect, &str); 3] = [
          cluster info,cluster paxos,cluster reassignments,group describe,group list,kv get,\
          kv locks,lease describe,lease list,queue describe,queue list,quota list,topic describe,\
          topic list,transaction describe,transaction list,user list,mirror status,backup list,\
-         backup status,queue peek,schema list,schema show,schema versions,schema diff",
+         backup status,queue peek,schema list,schema show,schema versions,schema diff,\
+         queue dead",
     ),
     (
         Effect::Change,

@@ -24,11 +24,16 @@ const DROPPED_HEADERS: [&str; 4] = [DELAY, DELIVER_AT, SCHEDULE_ID, ADDRESS];
 /// A record's partition and offset.
 pub(super) type Origin = (TopicPartition, i64);
 
-fn header<'a>(letter: &'a ConsumerRecord, field: &str) -> Option<&'a str> {
+pub(super) fn header<'a>(letter: &'a ConsumerRecord, field: &str) -> Option<&'a str> {
     let is_it = |name: &str| name.strip_prefix(DEAD_LETTER_PREFIX) == Some(field);
     // The broker's headers come after the record's own.
     let (_, value) = letter.headers.iter().rfind(|(name, _)| is_it(name))?;
     std::str::from_utf8(value.as_ref()?).ok()
+}
+
+/// The job's own error, or else why the broker has given up on it.
+pub(super) fn reason(letter: &ConsumerRecord) -> Option<&str> {
+    header(letter, "reason").or_else(|| header(letter, "message"))
 }
 
 /// Where the record of a dead letter stood; `None` if it is not a dead letter of this group.

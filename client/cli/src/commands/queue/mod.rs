@@ -1,8 +1,10 @@
 //! `synod queue …`. A queue is a share group with its topics.
 
 pub(crate) mod configure;
+mod dead;
 mod delete;
 mod describe;
+mod filter;
 mod job;
 mod letter;
 pub(crate) mod needs;
@@ -11,6 +13,7 @@ pub(crate) mod pending;
 mod processes;
 mod purge;
 mod redrive;
+mod redrive_args;
 mod report;
 mod reset;
 mod send;
@@ -54,12 +57,14 @@ pub enum QueueCommand {
     /// Reset the start offsets of a queue without members
     #[command(override_usage = "synod queue reset [OPTIONS] <--to*|--shift <N>> <GROUP>")]
     Reset(Confirmable<ResetArgs>),
+    /// List and count the dead letters of a queue
+    Dead(dead::DeadArgs),
     /// Move a queue's dead letters back to their topic
-    Redrive(redrive::RedriveArgs),
+    Redrive(redrive_args::RedriveArgs),
     /// Move single dead letters back to their topic
-    Retry(redrive::LettersArgs),
-    /// Discard single dead letters
-    Discard(Confirmable<redrive::LettersArgs>),
+    Retry(redrive_args::RetryArgs),
+    /// Discard dead letters
+    Discard(redrive_args::DiscardArgs),
     /// Drop all jobs of a queue, also while its workers are running
     Purge(purge::PurgeArgs),
     /// Delete queues without workers, and by default keep their topics
@@ -87,8 +92,9 @@ pub(crate) async fn run(command: QueueCommand) -> Result<(), Failure> {
         QueueCommand::List(args) => describe::list(args).await,
         QueueCommand::Describe(args) => describe::describe(args).await,
         QueueCommand::Reset(args) => reset::run(args).await,
+        QueueCommand::Dead(args) => Box::pin(dead::run(args)).await,
         QueueCommand::Redrive(args) => redrive::run(args).await,
-        QueueCommand::Retry(args) => redrive::run_single(args, false).await,
+        QueueCommand::Retry(args) => redrive::retry(args).await,
         QueueCommand::Discard(args) => redrive::discard(args).await,
         QueueCommand::Purge(args) => purge::run(args).await,
         QueueCommand::Delete(args) => delete::delete(args).await,

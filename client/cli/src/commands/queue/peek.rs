@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 
-use bytes::Bytes;
 use clap::Args;
 use futures_util::stream::{self, StreamExt};
 use jiff::Timestamp;
@@ -150,18 +149,22 @@ fn merge(a: Vec<ConsumerRecord>, b: Vec<ConsumerRecord>, count: usize) -> Vec<Co
 }
 
 fn row(record: &ConsumerRecord) -> [String; 6] {
-    let excerpt = |bytes: &Option<Bytes>| {
-        let text = String::from_utf8_lossy(bytes.as_deref()?);
-        let more = if text.chars().nth(SHOWN_LENGTH).is_some() { "…" } else { "" };
-        Some(String::from_iter(text.chars().take(SHOWN_LENGTH)) + more)
-    };
-    let time = Timestamp::from_millisecond(record.timestamp).ok();
     [
         record.topic.to_string(),
         record.partition.to_string(),
         record.offset.to_string(),
-        shown(time.map(|time| format!("{time:.0}"))),
-        shown(excerpt(&record.key)),
-        shown(excerpt(&record.value)),
+        shown(time_text(record.timestamp)),
+        shown(record.key.as_deref().map(excerpt)),
+        shown(record.value.as_deref().map(excerpt)),
     ]
+}
+
+pub(super) fn time_text(ms: i64) -> Option<String> {
+    Timestamp::from_millisecond(ms).ok().map(|time| format!("{time:.0}"))
+}
+
+pub(super) fn excerpt(bytes: &[u8]) -> String {
+    let text = String::from_utf8_lossy(bytes);
+    let more = if text.chars().nth(SHOWN_LENGTH).is_some() { "…" } else { "" };
+    String::from_iter(text.chars().take(SHOWN_LENGTH)) + more
 }

@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use clap::Args;
 use synod_client::Compression;
 use synod_client::admin::{Admin, ConfigResource};
 use synod_client::cluster::{Isolation, TopicPartition};
@@ -17,16 +16,16 @@ use synod_client::producer::{
 use synod_wire::ErrorCode;
 use synod_wire::security::Escaped;
 
+use super::filter::LetterFilter;
 use super::letter::{Origin, Originals, POLL_TIMEOUT, consumer, fingerprint, origin};
 use super::pending::{PendingLetters, progress_id};
+use super::redrive_args::{DiscardArgs, RedriveArgs, RetryArgs};
 use super::topics;
-use crate::access::admin_args::AdminArgs;
-use crate::arguments::complete;
 use crate::commands::group;
 use crate::reports::RedriveCounts;
 use crate::terminal::output::{Failure, complain, print};
 use crate::terminal::progress::Progress;
-use crate::terminal::prompt::{self, Confirmable};
+use crate::terminal::prompt;
 
 /// Records that are remembered in order to recognize a second dead letter of one of them.
 const REMEMBERED_RECORDS: usize = 1 << 20;
@@ -36,56 +35,6 @@ const REQUEST_SIZE: usize = 96 << 20;
 
 /// Skipped dead letters that are named.
 const NAMED_LETTERS: u64 = 20;
-
-/// Arguments of `queue redrive`.
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Each record is appended to its topic again, and the topic's other queues skip
-it. If a dead letter has only headers, the record is read from its topic. The
-progress is stored in the consumer group GROUP.redrive, so an interrupted run
-can be repeated. If the progress has expired, dead letters that were not deleted
-are moved again.")]
-pub struct RedriveArgs {
-    /// Id of the share group
-    #[arg(add = complete::groups())]
-    pub group: String,
-    /// Read only this dead-letter topic [default: the queue's current and former ones]
-    #[arg(long, value_name = "TOPIC", add = complete::topics())]
-    pub from: Option<String>,
-    /// Keep the dead letters in the dead-letter topic
-    #[arg(long)]
-    pub keep: bool,
-    /// Count the dead letters without moving them
-    #[arg(long)]
-    pub dry_run: bool,
-    /// Do not ask for confirmation
-    #[arg(short, long)]
-    yes: bool,
-    #[command(flatten)]
-    admin: AdminArgs,
-}
-
-/// Arguments of `queue retry` and `queue discard`.
-#[derive(Debug, Args)]
-#[command(after_help = "`synod consume dlq.GROUP --exit --json` and the console show the offsets.")]
-pub struct LettersArgs {
-    /// Id of the share group
-    #[arg(add = complete::groups())]
-    group: String,
-    /// Positions in the dead-letter topic
-    #[arg(required = true, value_name = "[PARTITION:]OFFSET", value_parser = parse_position)]
-    letters: Vec<(i32, i64)>,
-    /// Read this dead-letter topic [default: the one in the group's configs]
-    #[arg(long, value_name = "TOPIC", add = complete::topics())]
-    from: Option<String>,
-    #[command(flatten)]
-    admin: AdminArgs,
-}
-
-fn parse_position(text: &str) -> Result<(i32, i64), &'static str> {
-    let (partition, offset) = text.split_once(':').unwrap_or(("0", text));
-    partition.parse().ok().zip(offset.parse().ok()).ok_or("expected an offset such as 17 or 2:17")
-}
 
 struct Redrive<'a> {
     admin: &'a Admin,
@@ -114,22 +63,34 @@ struct Source {
 }
 
 pub(super) async fn run(args: RedriveArgs) -> Result<(), Failure> {
-    let consequence = format!("This returns all dead letters of {} to the queue.", args.group);
+    let which = if args.filter.is_empty() { "all" } else { "the matching" };
+    let consequence = format!("This returns {which} dead letters of {} to the queue.", args.group);
     prompt::confirm_on_terminal(args.yes || args.dry_run, &consequence)?;
     Box::pin(redrive(args, None, false)).await
 }
 
-pub(super) async fn discard(
-    Confirmable { yes, args }: Confirmable<LettersArgs>,
-) -> Result<(), Failure> {
-    prompt::confirm_on_terminal(yes, "Discarded dead letters can no longer be retried.")?;
-    run_single(args, true).await
+pub(super) async fn retry(args: RetryArgs) -> Result<(), Failure> {
+    let RetryArgs { group, letters, from, admin } = args;
+    let filter = LetterFilter::default();
+    let args = RedriveArgs { group, filter, from, keep: false, dry_run: false, yes: true, admin };
+    Box::pin(redrive(args, Some(letters.into_iter().collect()), false)).await
 }
 
-pub(super) async fn run_single(args: LettersArgs, discards: bool) -> Result<(), Failure> {
-    let LettersArgs { group, letters, from, admin } = args;
-    let args = RedriveArgs { group, from, keep: false, dry_run: false, yes: true, admin };
-    Box::pin(redrive(args, Some(letters.into_iter().collect()), discards)).await
+pub(super) async fn discard(args: DiscardArgs) -> Result<(), Failure> {
+    let DiscardArgs { group, letters, filter, all, from, dry_run, yes, admin } = args;
+    let ways = [!letters.is_empty(), !filter.is_empty(), all];
+    if ways.iter().filter(|is_used| **is_used).count() != 1 {
+        return Err(Failure::usage(
+            "choose the dead letters in one way: by their positions, by filters, or all",
+        ));
+    }
+    prompt::confirm_on_terminal(
+        yes || dry_run,
+        "Discarded dead letters can no longer be retried.",
+    )?;
+    let chosen = (!letters.is_empty()).then(|| letters.into_iter().collect());
+    let args = RedriveArgs { group, filter, from, keep: false, dry_run, yes, admin };
+    Box::pin(redrive(args, chosen, true)).await
 }
 
 async fn redrive(
@@ -171,12 +132,11 @@ async fn redrive(
     drop(progress);
     let skipped = report.skipped;
     args.admin.report(report, |RedriveCounts { moved, discarded, duplicates, .. }| {
-        let verb = if discards {
-            "discarded"
-        } else if args.dry_run {
-            "would move"
-        } else {
-            "moved"
+        let verb = match (discards, args.dry_run) {
+            (true, true) => "would discard",
+            (true, false) => "discarded",
+            (false, true) => "would move",
+            (false, false) => "moved",
         };
         let copies = if *duplicates > 0 {
             format!(", without {duplicates} duplicates")
@@ -261,6 +221,9 @@ impl Redrive<'_> {
             consumer(self.admin, partition, Start::Beginning, Isolation::ReadCommitted).await?;
         // The offsets from `passed` to the current one have no pending letter of this group.
         let (mut kept, mut passed) = (end, 0);
+        // The same for the letters that match the filter.
+        let mut swept = 0;
+        let filter = &self.args.filter;
         while consumer.position(partition)? < end
             && (kept == end || self.chosen.as_ref().is_none_or(|it| !it.is_empty()))
         {
@@ -270,16 +233,25 @@ impl Redrive<'_> {
                     kept = kept.min(offset);
                     continue;
                 };
-                if !source.pending.contains(offset) {
+                if !source.pending.contains(letter) {
+                    continue;
+                }
+                if !filter.matches(letter) {
+                    (kept, passed) = (kept.min(offset), offset + 1);
                     continue;
                 }
                 let is_chosen =
                     self.chosen.as_mut().is_none_or(|it| it.remove(&(letter.partition, offset)));
                 if is_chosen && self.take(source, letter, origin).await? {
-                    source.pending.remove(passed..offset + 1);
+                    if filter.is_empty() || passed == 0 {
+                        source.pending.remove(passed..offset + 1);
+                    } else {
+                        source.pending.sweep(swept..offset + 1, filter);
+                    }
                     source.offsets.push(offset);
                 } else {
                     (kept, passed) = (kept.min(offset), offset + 1);
+                    swept = passed;
                 }
             }
             self.flush(source).await?;

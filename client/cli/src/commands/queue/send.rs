@@ -18,7 +18,7 @@ use crate::arguments::schedule::{self, ScheduleArgs};
 use crate::records::input::MAX_RECORD_SIZE;
 use crate::records::json::Given;
 use crate::records::shape::{Shape, parse_header};
-use crate::reports::SentJob;
+use crate::reports::JobPosition;
 use crate::terminal::embedded;
 use crate::terminal::output::{Failure, print};
 
@@ -73,12 +73,12 @@ pub(super) async fn run(args: SendArgs) -> Result<(), Failure> {
         .delivery_timeout(admin.cluster().config().operation_timeout);
     let record = shape.build(Given { value: Some(value.into()), ..Given::default() });
     let receipt = Producer::new(admin.cluster().clone(), config)?.write(record).await?;
-    let sent = SentJob {
+    let sent = JobPosition {
         topic: receipt.topic.to_string(),
         partition: receipt.partition,
         offset: receipt.offset.unwrap_or_default(),
     };
-    args.admin.report(sent, |SentJob { topic, partition, offset }| {
+    args.admin.report(sent, |JobPosition { topic, partition, offset }| {
         print(&format!("sent the job to {}-{partition} at offset {offset}\n", Escaped(topic)))
     })
 }
