@@ -82,9 +82,10 @@ async fn row(request: &Request, admin: &Admin, group: &ListedGroup) -> Vec<Cell>
     ]
 }
 
-/// The sum of the lags in records, and the largest lag in milliseconds.
+/// The sum of the lags in records if all are known, and the largest lag in milliseconds.
 pub(super) fn totals(lags: &Lags) -> (Option<i64>, Option<i64>) {
-    let records = lags.values().filter_map(|it| it.records).reduce(i64::saturating_add);
+    let records = lags.values().map(|it| it.records).reduce(|a, b| Some(a?.saturating_add(b?)));
+    let records = records.flatten();
     let seconds = lags.values().filter_map(|it| it.seconds).reduce(f64::max);
     // Without Read on the topic, only the partitions that have caught up report a time.
     let is_unread = lags.values().all(|it| it.records == Some(0) || it.seconds.is_none());
@@ -165,7 +166,13 @@ fn partitions(request: &Request, group: &GroupDescription, lags: &Lags) -> Marku
         ["Topic", "#Partition", "#Time lag", "#Record lag", "#Committed", "#End", "Consumer"];
     let empty = html! { p { "Offsets appear here when a member commits them." } };
     let table = Table::new(request, &columns).named("partitions");
-    table.empty(ui::empty("No committed offsets", empty)).rows(lags.iter().map(row).collect())
+    let losses = lags.iter().filter(|(_, lag)| lag.deleted > 0).map(|(at, lag)| {
+        format!("{at}: {} records were deleted before the group consumed them.", lag.deleted)
+    });
+    html! {
+        (view::warnings(&Vec::from_iter(losses)))
+        (table.empty(ui::empty("No committed offsets", empty)).rows(lags.iter().map(row).collect()))
+    }
 }
 
 fn members(request: &Request, group: &GroupDescription) -> Markup {

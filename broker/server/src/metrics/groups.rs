@@ -41,8 +41,8 @@ pub struct GroupOffsetSnapshot {
     pub topic: Arc<str>,
     /// The partition.
     pub partition: i32,
-    /// The committed offset.
-    pub offset: i64,
+    /// The committed offset, if there is one.
+    pub offset: Option<i64>,
     /// Records behind the high watermark; `None` where this broker has no replica and the leader
     /// has not told it lately.
     pub lag: Option<u64>,
@@ -83,7 +83,9 @@ pub(super) fn groups(out: &mut Encoder, snapshot: &GroupsSnapshot) {
         .collect();
     type Pick = fn(&GroupOffsetSnapshot) -> Option<f64>;
     let families: [(&str, &str, Pick); 3] = [
-        ("kafka_consumergroup_current_offset", "Committed offset.", |one| Some(one.offset as f64)),
+        ("kafka_consumergroup_current_offset", "Committed offset.", |one| {
+            one.offset.map(|offset| offset as f64)
+        }),
         (
             "kafka_consumergroup_lag",
             "Consumer lag: records between the committed offset and the end.",
@@ -113,7 +115,7 @@ fn sums(out: &mut Encoder, groups: &[(String, &GroupSnapshot)]) {
     type Pick = fn(&GroupOffsetSnapshot) -> i64;
     let families: [(&str, &str, Pick); 2] = [
         ("kafka_consumergroup_current_offset_sum", "Sum of a topic's committed offsets.", |one| {
-            one.offset
+            one.offset.unwrap_or(0)
         }),
         ("kafka_consumergroup_lag_sum", "Sum of a topic's consumer lag.", |one| {
             one.lag.map_or(0, |lag| i64::try_from(lag).unwrap_or(i64::MAX))

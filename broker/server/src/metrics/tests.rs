@@ -148,7 +148,7 @@ fn groups() -> GroupsSnapshot {
     let offset = |partition, lag, lag_seconds| GroupOffsetSnapshot {
         topic: "orders".into(),
         partition,
-        offset: 5,
+        offset: Some(5),
         lag,
         lag_seconds,
     };

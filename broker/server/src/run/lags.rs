@@ -6,7 +6,8 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use synod_cluster::metadata::{BrokerId, TopicId};
+use synod_cluster::metadata::{BrokerId, MetadataImage, TopicId};
+use synod_groups::groups::GroupFacts;
 use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 use synod_replica::messages::{ControlMessage, LagAsked, LagTold};
@@ -16,7 +17,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::isr_report;
-use super::observe_groups::first_time_ms;
+use super::observe_groups::{committed, first_time_ms};
 use crate::broker::Broker;
 use crate::limits::{LAG_INTERVAL, LAG_MAX_AGE, LAG_PLACES};
 use crate::peers::{ControlLinks, Received};
@@ -175,15 +176,9 @@ fn questions(broker: &Broker) -> Questions {
     let mut questions = Questions::new();
     let mut count = 0;
     for overview in broker.group_overviews().all() {
-        let facts = overview.groups().filter_map(|(group, ..)| overview.state().group(group));
-        let positions = facts.flat_map(|facts| {
-            let committed = facts.visible_offsets(&image).filter_map(|(at, committed)| {
-                let key = image.topic_id(&at.topic)?.partition(at.partition.try_into().ok()?);
-                Some((key, committed.offset.try_into().ok()?))
-            });
-            let shared = facts.partitions.iter();
-            committed
-                .chain(shared.filter_map(|(key, it)| Some((*key, it.state.as_ref()?.start_offset))))
+        let positions = overview.groups().flat_map(|(group, _, member_count)| {
+            let facts = overview.state().group(group);
+            facts.map_or(Vec::new(), |facts| positions(facts, member_count, &image))
         });
         for (key, offset) in positions {
             let (topic, partition) = (TopicId::of(key), key.partition);
@@ -200,6 +195,22 @@ fn questions(broker: &Broker) -> Questions {
         }
     }
     questions
+}
+
+/// The first offset that a group has not consumed or finished, in each of its partitions.
+fn positions(
+    facts: &GroupFacts,
+    member_count: usize,
+    image: &MetadataImage,
+) -> Vec<(PartitionKey, u64)> {
+    let committed = committed(facts, member_count, image).into_iter().filter_map(|(at, offset)| {
+        let key = image.topic_id(&at.topic)?.partition(at.partition.try_into().ok()?);
+        Some((key, offset.unwrap_or(0).try_into().ok()?))
+    });
+    let states = facts.states_with_added(image);
+    let shared =
+        states.iter().filter_map(|(key, it)| Some((*key, it.state.as_ref()?.start_offset)));
+    committed.chain(shared).collect()
 }
 
 /// What is known here of partitions that are led here.

@@ -1,11 +1,11 @@
 //! Takes a snapshot of the consumer groups for a metrics scrape.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::task::Poll;
 
 use synod_cluster::metadata::{MetadataImage, TopicId};
-use synod_groups::groups::{Cause, CommittedOffset, GroupFacts, Overview, TopicPartition};
+use synod_groups::groups::{Cause, GroupFacts, Overview, TopicPartition};
 use synod_log::batch::BatchHeader;
 use synod_log::key::PartitionKey;
 use synod_queues::queues::Summary;
@@ -60,6 +60,26 @@ fn dead_letters(broker: &Broker, image: &MetadataImage) -> Vec<DeadLettersSnapsh
     snapshots.collect()
 }
 
+/// A group's committed offsets. Without members, it has also not consumed the other partitions of
+/// these topics, such as added ones. Where a member is in such a partition is unknown.
+pub(super) fn committed(
+    facts: &GroupFacts,
+    member_count: usize,
+    image: &MetadataImage,
+) -> BTreeMap<TopicPartition, Option<i64>> {
+    let offsets = facts.visible_offsets(image);
+    let mut all = BTreeMap::from_iter(offsets.map(|(at, it)| (at, Some(it.offset))));
+    if member_count == 0 {
+        for topic in BTreeSet::from_iter(all.keys().map(|at| at.topic.clone())) {
+            let count = image.topic(&topic).map_or(0, |found| found.partitions.len() as i32);
+            for partition in 0..count {
+                all.entry(TopicPartition { topic: topic.clone(), partition }).or_default();
+            }
+        }
+    }
+    all
+}
+
 struct Look<'a> {
     broker: &'a Broker,
     image: &'a MetadataImage,
@@ -72,8 +92,8 @@ impl Look<'_> {
     fn add(&mut self, overview: &Overview, groups: &mut Vec<GroupSnapshot>) {
         for (group, state, member_count) in overview.groups() {
             let facts = overview.state().group(group);
-            let image = self.image;
-            let all = facts.into_iter().flat_map(|facts| facts.visible_offsets(image));
+            let all = facts.map(|facts| committed(facts, member_count, self.image));
+            let all = all.into_iter().flatten();
             let mut offsets: Vec<_> = all.map(|(at, offset)| self.offset(&at, offset)).collect();
             offsets.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
             groups.push(GroupSnapshot {
@@ -86,15 +106,15 @@ impl Look<'_> {
         }
     }
 
-    fn offset(&mut self, at: &TopicPartition, offset: &CommittedOffset) -> GroupOffsetSnapshot {
-        let found = u64::try_from(offset.offset).ok().and_then(|next| {
+    fn offset(&mut self, at: &TopicPartition, offset: Option<i64>) -> GroupOffsetSnapshot {
+        let found = u64::try_from(offset.unwrap_or(0)).ok().and_then(|next| {
             let key = self.image.topic_id(&at.topic)?.partition(at.partition.try_into().ok()?);
             self.lag(key, next, |log| log.end.saturating_sub(next.max(log.start)))
         });
         GroupOffsetSnapshot {
             topic: at.topic.as_str().into(),
             partition: at.partition,
-            offset: offset.offset,
+            offset,
             lag: found.map(|(lag, _)| lag),
             lag_seconds: found.and_then(|(_, seconds)| seconds),
         }
@@ -103,11 +123,13 @@ impl Look<'_> {
     /// Sums up a share group's partitions by topic.
     fn queues(&mut self, facts: &GroupFacts) -> Vec<QueueSnapshot> {
         let mut by_topic = BTreeMap::new();
-        for key in facts.partitions.keys() {
+        for (key, stored) in &facts.states_with_added(self.image) {
             let Some(found) = self.image.topic_by_id(TopicId::of(*key)) else { continue };
             let new = || QueueSnapshot { topic: found.name.clone(), ..QueueSnapshot::default() };
             let queue = by_topic.entry(found.name.clone()).or_insert_with(new);
-            let Some(state) = &facts.whole_state(*key) else { continue };
+            let Some(state) = &facts.whole_state(*key).or_else(|| stored.state.clone()) else {
+                continue;
+            };
             let found = self.lag(*key, state.start_offset, |log| {
                 let summary = Summary::new(state, log.clone(), clock::now());
                 queue.expired += summary.map_or(0, |it| it.expired_count());

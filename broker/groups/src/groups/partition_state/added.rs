@@ -4,11 +4,30 @@
 //! before its first fetch. So a group has an entry for the last partition of each of its topics,
 //! even without a state, and any partition after that one was added later.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use synod_cluster::metadata::{MetadataImage, TopicId};
 use synod_log::key::PartitionKey;
 
 use super::record::{PartitionState, StoredState};
 use super::request::States;
+use crate::groups::state::GroupFacts;
+
+impl GroupFacts {
+    /// Its states, and those that the added partitions get when a worker first fetches from them.
+    #[must_use]
+    pub fn states_with_added(&self, image: &MetadataImage) -> States {
+        let topics = BTreeSet::from_iter(self.partitions.keys().map(|key| TopicId::of(*key)));
+        let mut states = self.partitions.clone();
+        for topic in topics {
+            for (key, stored) in missing_entries(&self.partitions, topic.partition(0), image, 0) {
+                states.insert_mut(key, Arc::new(stored));
+            }
+        }
+        states
+    }
+}
 
 /// The entries that a group lacks for the topic of a partition that it is about to use.
 pub(super) fn missing_entries(

@@ -39,7 +39,8 @@ impl Coordinator {
                 reply.send(Ok(facts.and_then(|it| it.whole_state(key.partition_key()))));
             }
             StateRequest::Describe(group, reply) => {
-                let states = self.state().group(&group).map(|facts| facts.partitions.clone());
+                let facts = self.state().group(&group);
+                let states = facts.map(|facts| facts.states_with_added(&self.modern.image));
                 self.context.answer(reply, states.unwrap_or_default());
             }
             StateRequest::Use(group, reply) => {

@@ -1,10 +1,11 @@
 //! Warnings about consumers and workers that do not keep up. What the user may not see is omitted.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use futures_util::{StreamExt, stream};
-use synod_client::admin::Admin;
+use synod_client::admin::{Admin, PartitionLag};
 use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
 use tokio::time::sleep;
 
@@ -84,23 +85,46 @@ async fn lags(admin: &Admin) -> Vec<Finding> {
     let mut all = admin.reachable_groups().await.groups;
     all.retain(|it| it.protocol_type != "share" && !it.id.ends_with(".redrive"));
     all.sort_by_key(|it| it.state == "Empty");
-    let totals = stream::iter(&all).map(async |group| {
-        let lags = admin.group_lag(&group.id, [].into(), 1).await.ok()?;
-        let records = lags.values().filter_map(|it| it.records).reduce(i64::saturating_add)?;
-        let seconds = lags.values().filter_map(|it| it.seconds).reduce(f64::max)?;
-        (seconds >= LATE_SECONDS).then_some(((seconds * 1000.0) as u64, records, &group.id))
+    let examined = stream::iter(&all).map(async |group| {
+        let lags = admin.group_lag(&group.id, [].into(), 1).await.unwrap_or_default();
+        (&group.id, Vec::from_iter(lags.into_values()))
     });
-    let mut totals: Vec<_> =
-        totals.buffer_unordered(8).take_until(sleep(GROUPS_TIME)).collect().await;
-    totals.sort_by(|a, b| b.cmp(a));
+    let mut examined: Vec<_> =
+        examined.buffer_unordered(8).take_until(sleep(GROUPS_TIME)).collect().await;
+    examined.sort_by_key(|(id, lags)| Reverse((longest_ms(lags), *id)));
     let mut findings = Vec::new();
-    if let skipped @ 1.. = all.len() - totals.len() {
+    if let skipped @ 1.. = all.len() - examined.len() {
         let detail = format!("{} could not be examined in time", counted(skipped, "group"));
         findings.push(Finding::new("lag", "cluster", Status::Unknown, detail));
     }
-    for (ms, records, id) in totals.into_iter().flatten() {
-        let detail = format!("{} and {} behind", counted(records, "record"), duration(ms));
-        findings.push(Finding::new("lag", format!("group {id}"), Status::Warning, detail));
+    findings.extend(examined.iter().flat_map(|(id, lags)| judge_group(id, lags)));
+    findings
+}
+
+fn longest_ms(lags: &[PartitionLag]) -> u64 {
+    lags.iter().filter_map(|lag| Some((lag.seconds? * 1000.0) as u64)).max().unwrap_or(0)
+}
+
+fn judge_group(id: &str, lags: &[PartitionLag]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let mut add = |status, detail: String| {
+        findings.push(Finding::new("lag", format!("group {id}"), status, detail));
+    };
+    let ms = longest_ms(lags);
+    if ms as f64 >= 1000.0 * LATE_SECONDS {
+        let records = lags.iter().filter_map(|lag| lag.records).fold(0, i64::saturating_add);
+        add(Status::Warning, format!("{} and {} behind", counted(records, "record"), duration(ms)));
+    }
+    if let deleted @ 1.. = lags.iter().map(|lag| lag.deleted).fold(0, i64::saturating_add) {
+        add(Status::Warning, format!("lost {} to deletion", counted(deleted, "unread record")));
+    }
+    let is_uncommitted = |lag: &&PartitionLag| lag.end.is_some() && lag.records.is_none();
+    if let count @ 1.. = lags.iter().filter(is_uncommitted).count() {
+        let partitions = counted(count, "partition");
+        add(
+            Status::Unknown,
+            format!("has committed nothing in {partitions}, so its lag is unknown"),
+        );
     }
     findings
 }

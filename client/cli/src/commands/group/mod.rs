@@ -106,6 +106,8 @@ struct Place {
     end_offset: Option<i64>,
     lag: Option<i64>,
     lag_seconds: Option<f64>,
+    /// Records that were deleted before the group consumed them.
+    deleted: i64,
     member: Option<String>,
     error: Option<String>,
 }
@@ -150,6 +152,7 @@ fn combine(group: GroupDescription, lags: BTreeMap<TopicPartition, PartitionLag>
         end_offset: lag.end,
         lag: lag.records,
         lag_seconds: lag.seconds,
+        deleted: lag.deleted,
         error: lag.error,
     };
     let partitions = lags.into_iter().map(place).collect();
@@ -171,7 +174,12 @@ fn combine(group: GroupDescription, lags: BTreeMap<TopicPartition, PartitionLag>
 }
 
 fn print_described(group: &Described) -> Result<(), Failure> {
-    let lag: i64 = group.partitions.iter().filter_map(|place| place.lag).sum();
+    let known: i64 = group.partitions.iter().filter_map(|place| place.lag).sum();
+    let lag = match (group.partitions.iter().all(|place| place.lag.is_some()), known) {
+        (true, _) => known.to_string(),
+        (false, 0) => "unknown".into(),
+        (false, _) => format!("at least {known}"),
+    };
     print(&format!(
         "group {}  state {}  assignor {}  coordinator {}  members {}  lag {lag}\n",
         Escaped(&group.group),
@@ -193,6 +201,14 @@ fn print_described(group: &Described) -> Result<(), Failure> {
     };
     let heading = ["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "LAG-SECONDS", "MEMBER"];
     print_table(heading, &group.partitions.iter().map(row).collect::<Vec<_>>())?;
+    for Place { topic, partition, deleted, .. } in
+        group.partitions.iter().filter(|it| it.deleted > 0)
+    {
+        print(&format!(
+            "{}-{partition}: {deleted} records were deleted before the group consumed them\n",
+            Escaped(topic)
+        ))?;
+    }
     if group.members.is_empty() {
         return Ok(());
     }
