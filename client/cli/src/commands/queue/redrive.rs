@@ -125,6 +125,10 @@ async fn redrive(
             });
         }
     }
+    if redrive.report.moved > 0 {
+        // A commit returns before its records can be read. A new producer waits for that.
+        redrive.connect(Compression::None).await?;
+    }
     for position in redrive.chosen.take().unwrap_or_default() {
         redrive.skip(position, "the queue has no pending dead letter there");
     }
