@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use synod_cluster::kafka_config::DeliveryLimits;
 use synod_log::transactions::AbortedTransaction;
 use synod_queues::queues::{Ack, AckKind};
 use synod_wire::batch::{Batches, Record};
@@ -20,6 +21,7 @@ const ONCE: &str = "S26 no delivery after a confirmed acknowledgement";
 const ONE_HOLDER: &str = "S26 one holder at a time";
 const KEY_ORDER: &str = "S26 a key's order is kept";
 const BACKOFF: &str = "S26 a released record waits for its backoff";
+const IN_FLIGHT: &str = "S26 a group keeps its limit of records in flight";
 const CONTENT: &str = "S26 deliveries match the log";
 
 /// A group's configs.
@@ -33,6 +35,15 @@ pub(crate) struct Rules {
     pub(crate) lock: Micros,
     pub(crate) backoff: Micros,
     pub(crate) max_locks: usize,
+    pub(crate) limits: DeliveryLimits,
+}
+
+impl Rules {
+    /// `held_count` is over all the group's partitions.
+    pub(crate) fn check_in_flight(&self, held_count: u64) -> Checked {
+        let is_within = self.limits.in_flight.is_none_or(|limit| held_count <= limit);
+        demand(IN_FLIGHT, is_within, || format!("{self:?}: its workers hold {held_count} records"))
+    }
 }
 
 /// A request and its response.
@@ -193,6 +204,12 @@ impl Ledger {
         for job in self.jobs.values_mut() {
             job.hold.take_if(|it| it.member == *member);
         }
+    }
+
+    /// The records that are certainly locked by the leader of this round.
+    pub(crate) fn held_count(&self, round: u32, now: Micros) -> u64 {
+        let holds = self.jobs.values().filter_map(|job| job.hold.as_ref());
+        holds.filter(|it| it.round == round && now < it.until && !it.is_ending).count() as u64
     }
 
     pub(crate) fn job_count(&self) -> usize {

@@ -12,7 +12,8 @@ use synod_cluster::controller::Ask;
 use synod_cluster::controller::request::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, ResourceChange,
 };
-use synod_cluster::metadata::MetadataImage;
+use synod_cluster::kafka_config::DeliveryLimits;
+use synod_cluster::metadata::{DEFAULTS_LEVEL, MetadataImage};
 use synod_log::key::PartitionKey;
 use synod_log::random::Random;
 use synod_wire::jobs::UNLIMITED_DELIVERIES;
@@ -72,6 +73,7 @@ impl Queues {
     pub(crate) fn new(seed: u64, is_across_regions: bool) -> Queues {
         let slowness = if is_across_regions { 10 } else { 1 };
         let mut random = Random::of(seed, 20);
+        let mut limits = Random::of(seed, 96);
         let group = |index| {
             let has_dead_letters = random.chance(75);
             Rules {
@@ -84,6 +86,10 @@ impl Queues {
                 lock: random.pick(&[100, 300]) * slowness * MS,
                 backoff: random.pick(&[0, 0, 40]) * MS,
                 max_locks: random.pick(&[5, 100, 2_000]),
+                limits: DeliveryLimits {
+                    rate: limits.pick(&[None, None, None, Some(1_000)]),
+                    in_flight: limits.pick(&[None, None, None, Some(6)]),
+                },
             }
         };
         Queues {
@@ -125,10 +131,18 @@ fn configure(rules: &Rules) -> ResourceChange {
         ("share.retry.backoff.max.ms", (4 * rules.backoff / MS).to_string()),
         ("share.partition.max.record.locks", rules.max_locks.to_string()),
     ];
-    let changes = configs
-        .map(|(name, it)| ConfigChange { name: name.into(), operation: ConfigOperation::Set(it) });
+    let limits = [
+        ("share.max.records.per.second", rules.limits.rate),
+        ("share.max.records.in.flight", rules.limits.in_flight),
+    ];
+    let limits = limits.into_iter().filter_map(|(name, limit)| Some((name, limit?.to_string())));
+    let change = |(name, it): (&str, _)| ConfigChange {
+        name: name.into(),
+        operation: ConfigOperation::Set(it),
+    };
+    let changes = configs.into_iter().chain(limits).map(change);
     let resource = ConfigResource::Group(rules.group.to_string());
-    ResourceChange { resource, replace: false, changes: changes.into() }
+    ResourceChange { resource, replace: false, changes: changes.collect() }
 }
 
 impl World {
@@ -139,6 +153,11 @@ impl World {
             return Some(create_with((JOBS_KEY.topic, JOBS_TOPIC, 1, replicas), &[]));
         }
         if !self.queues.are_configured(image) {
+            // A cluster that is still being upgraded rejects limits.
+            for rules in self.queues.groups.iter_mut().filter(|_| !image.has_level(DEFAULTS_LEVEL))
+            {
+                rules.limits = DeliveryLimits::default();
+            }
             let resources = self.queues.groups.iter().map(configure).collect();
             return Some(Ask::AlterConfigs(AlterConfigs { resources, validate_only: false }));
         }
@@ -193,6 +212,19 @@ impl World {
     fn share_partitions(&self) -> Vec<(usize, PartitionKey)> {
         let keys = [Some(JOBS_KEY), self.options.workload.compacts.then_some(COMPACTED_KEY)];
         keys.into_iter().flatten().flat_map(|key| (0..GROUPS).map(move |it| (it, key))).collect()
+    }
+
+    fn check_in_flight(&self, group: usize) -> Checked {
+        let rules = &self.queues.groups[group];
+        if rules.limits.in_flight.is_none() {
+            return Ok(());
+        }
+        let own = self.invariants.queues.iter().filter(|((index, _), _)| *index == group);
+        let counts = own.filter_map(|((_, key), ledger)| {
+            let round = self.view(self.leader(*key)?, *key)?.leading_round()?;
+            Some(ledger.held_count(round, self.now))
+        });
+        rules.check_in_flight(counts.sum())
     }
 
     /// Once all replicas are equal: fails if a record is not finished. The caller allows time for

@@ -206,6 +206,7 @@ impl World {
             ledger.delivered(rules, &exchange, offset, record.as_ref())?;
             jobs.insert(offset, record);
         }
+        self.check_in_flight(self.queues.workers[index].group)?;
         Ok(Doing::Working(jobs))
     }
 
