@@ -135,6 +135,9 @@ fn queues(api: &Api, broker: &Broker) {
     let _worker = reject_one(broker, "jobs", "jobs");
     assert_eq!(api.ok("GET /queues/jobs")[0]["configs"]["share.delivery.count.limit"], "3");
     assert_eq!(api.ok("GET /queues")[0]["dead"], 1);
+    assert_eq!(api.ok("GET /queues/jobs/dead?reason=rejected")["count"], 1);
+    api.ok("POST /queues/jobs/pause");
+    api.ok("POST /queues/jobs/resume");
     assert_eq!(api.ok("POST /queues/jobs/redrive"), json!({"moved": 1, "skipped": 0}));
     api.ok("PUT /queues/idle");
     assert_eq!(api.ok("DELETE /queues/idle")[0]["outcome"], "deleted");

@@ -100,6 +100,16 @@ fn queues(browser: &Browser, broker: &Broker) {
     browser
         .confirm(&failing_again(), "dead-letter-discard", &[], "not retried")
         .has(&["No dead letters"]);
+    feed(broker, &["produce", "jobs", "-K", ":"], b"a:first\nb:second\n");
+    failing_again().has(&["Redrive 2", "Discard 2"]);
+    let filtered = browser.open("dead-letters?id=jobs&key=b&reason=");
+    let left = browser.confirm(&filtered, "queue-discard", &[], "Records to discard 1");
+    assert!(left.shows("a first") && !left.shows("b second"));
+    let paused = browser.submit(&page, "queue-pause", &[]);
+    browser.open("queues").has(&["jobs Paused"]);
+    assert!(!browser.submit(paused.has(&["State Paused"]), "queue-resume", &[]).shows("Paused"));
+    let limits = [("max-rate", "50"), ("max-in-flight", "2")];
+    browser.submit(&page, "queue-alter", &limits).has(&["Jobs a second 50 Jobs at once 2"]);
     let jobs = browser.submit(&page, "queue-send", &[("value", "-purged"), ("key", HOSTILE)]);
     jobs.has(&["synod queue send", &format!("{ESCAPED} -purged")]);
     browser.submit(&page, "queue-send", &[("value", "later"), ("delay", "1h")]);

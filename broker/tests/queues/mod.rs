@@ -1,11 +1,15 @@
 //! One queue through all its interfaces: the command line, HTTP, SQS, `apply` and Kafka's API.
 
+mod dead_letters;
 mod defaults;
 mod definitions;
 mod deletion;
+mod lag;
+mod limits;
 mod model;
 mod moves;
 mod retention;
+mod settings;
 mod space;
 mod upgrade;
 

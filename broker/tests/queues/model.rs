@@ -18,6 +18,7 @@ struct Queue {
     lock_seconds: u64,
     tags: BTreeMap<String, String>,
     is_of_sqs: bool,
+    is_paused: bool,
     /// In the order of their sends.
     jobs: Vec<String>,
 }
@@ -52,7 +53,8 @@ fn all_interfaces_agree_and_each_job_is_finished_once() {
             _ if !model.live.contains_key(name) => model.create(name),
             5..45 => model.send(name, &step.to_string()),
             45..70 => model.work(name),
-            70..80 => model.alter(name),
+            70..75 => model.alter(name),
+            75..80 => model.control(name),
             80..85 => model.create(name),
             85..87 => model.purge(name),
             _ => model.delete(name),
@@ -60,6 +62,8 @@ fn all_interfaces_agree_and_each_job_is_finished_once() {
         model.check(name);
     }
     for (name, queue) in &model.live {
+        model.site.cli.run(&format!("queue resume {name}"));
+        model.site.cli.run(&format!("queue alter {name} --max-in-flight unlimited"));
         assert_eq!(
             BTreeSet::from_iter(model.site.drain(name)),
             BTreeSet::from_iter(queue.jobs.clone())
@@ -128,6 +132,18 @@ impl Model {
         self.queue(name).lock_seconds = seconds;
     }
 
+    /// Pauses, resumes or limits the queue. One job at a time is all that this test takes.
+    fn control(&mut self, name: &str) {
+        let is_paused = self.random.chance(50);
+        let verb = if is_paused { "pause" } else { "resume" };
+        match self.random.below(3) {
+            0 => return drop(self.api("PATCH", &format!("/{name}?max_in_flight=1"), "")),
+            1 => drop(self.api("POST", &format!("/{name}/{verb}"), "")),
+            _ => drop(self.site.cli.run(&format!("queue {verb} {name}"))),
+        }
+        self.queue(name).is_paused = is_paused;
+    }
+
     fn send(&mut self, name: &str, job: &str) {
         match self.random.below(3) {
             0 => drop(self.site.cli.run(&format!("queue send {name} {job} --key key"))),
@@ -139,7 +155,7 @@ impl Model {
 
     /// Takes a job by one protocol, and ends it by another.
     fn work(&mut self, name: &str) {
-        if self.queue(name).jobs.is_empty() {
+        if self.queue(name).jobs.is_empty() || self.queue(name).is_paused {
             return assert_eq!(self.site.drain(name), [""; 0]);
         }
         let (job, receipt) = match self.random.below(3) {
@@ -229,6 +245,7 @@ impl Model {
             (1000 * queue.lock_seconds).to_string()
         );
         assert_eq!(self.site.attributes(name)["VisibilityTimeout"], queue.lock_seconds.to_string());
+        assert_eq!(described["paused"], queue.is_paused);
         assert_eq!(described["tags"], json!(queue.tags));
         assert_eq!(configs["share.ordering"] == "key", name.ends_with(".fifo"));
         assert!(!queue.is_of_sqs || configs["share.delivery.count.limit"] == "32767", "{configs}");
