@@ -105,7 +105,11 @@ impl Client {
     pub(crate) fn is_revoked(&self, settings: &Settings) -> bool {
         let checked = self.user.as_ref().zip(self.password_version);
         checked.is_some_and(|(user, version)| settings.password_versions.of(&user.name) != version)
-            || self.ends.get().is_some_and(|end| Instant::now() >= end)
+            || self.ends_before(Instant::now())
+    }
+
+    pub(crate) fn ends_before(&self, time: Instant) -> bool {
+        self.ends.get().is_some_and(|end| time >= end)
     }
 
     pub(crate) async fn cluster(self: &Rc<Self>) -> Result<Cluster, Error> {

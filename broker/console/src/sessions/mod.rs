@@ -33,6 +33,9 @@ const SESSIONS: usize = 1024;
 /// After a failed refresh, requests fail for this long without calling the provider again.
 const REFRESH_PAUSE: Duration = Duration::from_secs(1);
 
+/// A token is replaced this long before it expires, so that it does not expire during a request.
+const REFRESH_LEAD: Duration = Duration::from_secs(2);
+
 /// What identifies a session.
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Key {
@@ -82,9 +85,10 @@ impl Sessions {
             (Some(given), _) => Key::Header(given, caller.clone()),
             (None, None) => return Ok(None),
         };
-        self.refresh(&key, peer, settings)
-            .await
-            .or_else(|it| if it.status == 401 { Ok(()) } else { Err(it) })?;
+        match self.refresh(&key, peer, settings).await {
+            Err(problem) if problem.status == 401 => self.remove(&key),
+            result => result?,
+        }
         // A browser keeps its session when its address changes.
         if let Some(session) = self.open.borrow_mut().get_mut(&key) {
             session.client = session.client.for_caller(caller);
@@ -112,12 +116,13 @@ impl Sessions {
         client
     }
 
-    /// Replaces the session's token if it has expired. Only an error with status 401 is final.
+    /// Replaces the session's token if it is about to expire. Only an error with status 401 is
+    /// final.
     async fn refresh(&self, key: &Key, peer: IpAddr, settings: &Settings) -> Result<(), Problem> {
         let refresh = self.get(key).and_then(|it| it.refresh);
         let Some((refresh, provider)) = refresh.zip(settings.provider()) else { return Ok(()) };
         let mut refresh = refresh.lock().await;
-        if !self.get(key).is_some_and(|it| it.client.is_revoked(settings)) {
+        if !self.get(key).is_some_and(|it| it.client.ends_before(Instant::now() + REFRESH_LEAD)) {
             return Ok(());
         }
         if let Some((time, problem)) = &refresh.last_failure
