@@ -60,9 +60,9 @@ async fn ten_thousand_half_open_handshakes_take_little_memory_and_keep_nobody_ou
     let closed = || metric(&broker, r#"synod_connections_closed_total{reason="limit"}"#);
     until("all but 1,024 are closed", async || closed() == 10_000 - 1024).await;
     connect(address, &site.user(address, "admin")).await.unwrap();
-    let size = broker.peak_resident_size() >> 20;
+    let size = (broker.peak_resident_size() - broker.mapped_size()) >> 20;
     println!("FIGURE {size} MiB with 10,000 half-open handshakes");
-    assert!(size < 128, "{size} MiB");
+    assert!(size < 88, "{size} MiB");
 }
 
 #[tokio::test]

@@ -264,9 +264,18 @@ impl Broker {
 
     /// The most resident memory the process ever had, in bytes, as the kernel counts it.
     pub(crate) fn peak_resident_size(&self) -> u64 {
+        self.status_size("VmHWM:")
+    }
+
+    /// The resident pages of files, which are mostly those of the unoptimized binary.
+    pub(crate) fn mapped_size(&self) -> u64 {
+        self.status_size("RssFile:")
+    }
+
+    fn status_size(&self, name: &str) -> u64 {
         let status = format!("/proc/{}/status", self.process().child.id());
         let status = fs::read_to_string(status).expect("the broker's process status");
-        let line = status.lines().find(|line| line.starts_with("VmHWM:")).expect("a VmHWM line");
+        let line = status.lines().find(|line| line.starts_with(name)).expect(name);
         let kib: u64 = line.split_whitespace().nth(1).and_then(|n| n.parse().ok()).expect("a size");
         kib * 1024
     }
