@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize, Serializer};
 use synod_client::admin::{
@@ -61,13 +62,20 @@ pub struct DescribedConfig {
 }
 
 /// A partition in `group reset` and `queue reset`.
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub struct ResetOffset {
     pub topic: String,
     pub partition: i32,
     pub before: Option<i64>,
     pub after: i64,
+    /// From the partition's first record to its end.
+    #[serde(skip)]
+    pub(crate) valid: RangeInclusive<i64>,
 }
+
+/// What `group reset` and `queue reset` ask a user to confirm.
+#[derive(Clone, Debug)]
+pub struct ResetPlan(pub Vec<ResetOffset>);
 
 /// A queue in `queue list` and `queue describe`.
 #[derive(Debug, Serialize)]
@@ -194,7 +202,7 @@ pub struct DeadLetter {
 }
 
 /// The result of `queue redrive`.
-#[derive(Debug, Default, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct RedriveCounts {
     pub moved: u64,
     /// Dead letters whose record is gone or too large, or of a topic that the queue does not have.

@@ -1,9 +1,10 @@
-//! The commands and flags that a [`CommandLine`](super::CommandLine) may use.
+//! The commands and flags that a [`CommandLine`] may use.
 
 use clap::builder::Resettable;
 use clap::{Arg, ArgAction, Command, FromArgMatches, Subcommand};
 use futures_util::future::{FutureExt, LocalBoxFuture};
 
+use super::CommandLine;
 use super::error::{CommandError, ErrorKind};
 use crate::commands::acl::{self, AclCommand};
 use crate::commands::backup::{self, BackupCommand};
@@ -59,6 +60,19 @@ const COMMANDS: [(Effect, &str); 3] = [
          topic purge,queue purge,queue discard,backup cancel,backup delete,backup resume-retention,\
          schema delete",
     ),
+];
+
+/// The commands that have a user confirm a [plan](crate::terminal::plan).
+pub(super) const PLANNED: [&str; 9] = [
+    "backup cancel",
+    "group reset",
+    "queue discard",
+    "queue redrive",
+    "queue reset",
+    "schema delete",
+    "topic reassign",
+    "topic trim",
+    "transaction abort",
 ];
 
 pub(super) fn effect(name: &str) -> Option<Effect> {
@@ -136,15 +150,13 @@ fn is_allowed(arg: &Arg) -> bool {
 
 /// Checks a command line, and returns the future that runs it.
 pub(super) fn parse(
-    name: &str,
-    flags: &[(String, Option<String>)],
-    args: &[String],
+    CommandLine { name, flags, args, is_plain, .. }: &CommandLine,
 ) -> Result<Run, CommandError> {
     let invalid = |message: String| CommandError::new(ErrorKind::Invalid, message);
     let command =
         definition(name).ok_or_else(|| invalid(format!("synod {name} is not available here")))?;
     let mut words: Vec<String> = name.split(' ').map(str::to_owned).collect();
-    words.push("--json".into());
+    words.extend((!is_plain).then(|| "--json".into()));
     for (flag, value) in flags {
         let arg = command.get_arguments().find(|it| it.get_long() == Some(flag) && is_allowed(it));
         let arg =
@@ -176,7 +188,7 @@ fn static_word(word: &str) -> &'static str {
     words.find(|it| *it == word).unwrap_or("synod")
 }
 
-/// The help of a command that a [`CommandLine`](super::CommandLine) can run.
+/// The help of a command that a [`CommandLine`] can run.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct CommandHelp {
@@ -232,11 +244,6 @@ impl CommandHelp {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::CommandLine;
-
-    fn parse(line: &CommandLine) -> Result<Run, CommandError> {
-        super::parse(&line.name, &line.flags, &line.args)
-    }
 
     fn error(line: CommandLine) -> String {
         parse(&line).err().expect("an error").message

@@ -14,7 +14,7 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
 use crate::terminal::embedded::{self, Embedding};
-use crate::terminal::output::{Captured, capture};
+use crate::terminal::output::{Captured, Report, capture};
 pub use catalog::{CommandHelp, Effect, Parameter};
 pub use error::{CommandError, ErrorKind};
 pub use output::CommandOutput;
@@ -44,6 +44,8 @@ pub struct CommandLine {
     flags: Vec<(String, Option<String>)>,
     input: String,
     is_unconfirmed: bool,
+    plan: Option<Report>,
+    is_plain: bool,
 }
 
 impl CommandLine {
@@ -55,6 +57,8 @@ impl CommandLine {
             flags: Vec::new(),
             input: String::new(),
             is_unconfirmed: false,
+            plan: None,
+            is_plain: false,
         }
     }
 
@@ -94,6 +98,26 @@ impl CommandLine {
         self
     }
 
+    /// Makes the command apply the plan with which an unconfirmed run has stopped. It then fails if
+    /// that plan no longer holds.
+    #[must_use]
+    pub fn confirming(mut self, stopped: &CommandError) -> Self {
+        self.plan.clone_from(&stopped.output.report);
+        self
+    }
+
+    /// Makes the command print its result for people, and not as JSON.
+    #[must_use]
+    pub fn plain(mut self) -> Self {
+        self.is_plain = true;
+        self
+    }
+
+    /// Whether an [unconfirmed](Self::unconfirmed) run always stops, and reports its plan.
+    pub fn has_plan(&self) -> bool {
+        catalog::PLANNED.contains(&self.name.as_str())
+    }
+
     /// The words after `synod` that select the command.
     pub fn name(&self) -> &str {
         &self.name
@@ -111,7 +135,7 @@ impl CommandLine {
         }
     }
 
-    /// Runs the command with `--json` on `admin`'s connection, for at most a minute. Dropping the
+    /// Runs the command on `admin`'s connection, for at most a minute. Dropping the
     /// future cancels a command that only reads; any other runs to its end.
     ///
     /// # Errors
@@ -137,8 +161,13 @@ impl CommandLine {
     async fn run_here(&self, admin: Admin) -> Result<CommandOutput, CommandError> {
         let last_denial = admin.cluster().config().last_denial.clone();
         let run = embedded::scope(
-            Embedding { admin, input: self.input.clone(), is_unconfirmed: self.is_unconfirmed },
-            catalog::parse(&self.name, &self.flags, &self.args)?,
+            Embedding {
+                admin,
+                input: self.input.clone(),
+                is_unconfirmed: self.is_unconfirmed,
+                plan: self.plan.clone(),
+            },
+            catalog::parse(self)?,
         );
         let (result, Captured { output, errors, report, needs_confirmation }) =
             capture(timeout(TIME_LIMIT, run)).await;

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::terminal::output::Report;
 
-/// What a command printed with `--json`.
+/// What a command printed: JSON, unless it is [plain](super::CommandLine::plain).
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct CommandOutput {

@@ -15,8 +15,9 @@ use crate::reassignment::copying::{Copied, follow, ids};
 use crate::reassignment::reassign;
 use crate::reassignment::stuck::explain;
 use crate::reports::ReassignmentProgress;
-use crate::terminal::amounts::bytes;
+use crate::terminal::amounts::{bytes, counted};
 use crate::terminal::output::{Failure, print, print_table};
+use crate::terminal::plan::{self, Exact};
 
 /// Arguments of `topic move`.
 #[derive(Debug, Args)]
@@ -50,6 +51,9 @@ pub struct MoveArgs {
         value_parser = parse_timeout
     )]
     pub wait: Option<Duration>,
+    /// Do not ask for confirmation if partitions lose replicas
+    #[arg(short, long)]
+    pub yes: bool,
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
 }
@@ -78,6 +82,16 @@ struct Moved {
 
 pub(crate) async fn change(args: MoveArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
+    if plan::is_shown(args.yes) {
+        let replicas = current_replicas(&admin, &args).await?;
+        let shrinks = !args.cancel && replicas.values().any(|ids| ids.len() > args.to.len());
+        let make = async |_: Option<&_>| {
+            let facts = current_replicas(&admin, &args).await?;
+            let consequence = consequence(&args.topic, &facts, &args.to);
+            Ok(Exact { facts, consequence, conflict: "the replicas have changed" })
+        };
+        plan::agree(args.yes || !shrinks, make).await?;
+    }
     let mut partitions = args.partition;
     let mut is_whole_topic = partitions.is_empty();
     if is_whole_topic {
@@ -113,6 +127,38 @@ pub(crate) async fn change(args: MoveArgs) -> Result<(), Failure> {
         };
         print(&format!("{subject} {what}\n"))
     })
+}
+
+/// Of the chosen partitions, with those that are being added.
+async fn current_replicas(
+    admin: &Admin,
+    args: &MoveArgs,
+) -> Result<BTreeMap<i32, Vec<i32>>, Failure> {
+    let topic = topic_names::find(admin.cluster(), &args.topic).await?;
+    let all = topic.partitions.iter().map(|it| (it.index, it.replicas.clone()));
+    Ok(all
+        .filter(|(index, _)| args.partition.is_empty() || args.partition.contains(index))
+        .collect())
+}
+
+/// Without brokers `to`, the reassignments are cancelled.
+fn consequence(topic: &str, current: &BTreeMap<i32, Vec<i32>>, to: &[i32]) -> String {
+    let partitions = format!("{} of topic {topic}", counted(current.len(), "partition"));
+    if to.is_empty() {
+        return format!(
+            "This cancels the reassignment of {partitions}, and deletes the partial copies."
+        );
+    }
+    let from = Vec::from_iter(BTreeSet::from_iter(current.values().flatten().copied()));
+    let moves = format!(
+        "This moves {partitions} from brokers {} to brokers {}, and deletes the other copies.",
+        ids(&from),
+        ids(to)
+    );
+    match current.values().map(Vec::len).filter(|count| *count != to.len()).max() {
+        Some(old) => format!("{moves} The replication factor changes from {old} to {}.", to.len()),
+        None => moves,
+    }
 }
 
 pub(crate) async fn list(args: MovesArgs) -> Result<(), Failure> {

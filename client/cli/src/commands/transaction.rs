@@ -11,8 +11,9 @@ use synod_wire::security::Escaped;
 use crate::access::admin_args::AdminArgs;
 use crate::arguments::topic_names;
 use crate::reports::{HangingSummary, TransactionSummary};
+use crate::terminal::amounts::counted;
 use crate::terminal::output::{Failure, all_well, print, print_table, shown};
-use crate::terminal::prompt;
+use crate::terminal::plan::{self, Exact};
 
 /// What to do with transactions.
 #[derive(Debug, Subcommand)]
@@ -204,13 +205,12 @@ struct Aborted {
 
 async fn abort(args: AbortArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
-    prompt::confirm_on_terminal(
-        args.yes,
-        "The records of an aborted transaction can never be committed.",
-    )?;
     if let (Some(topic), Some(partition)) = (args.topic, args.partition) {
         topic_names::find(admin.cluster(), &topic).await?;
         let partition = TopicPartition::new(topic, partition);
+        if plan::is_shown(args.yes) {
+            plan::agree(args.yes, async |_| plan_for_hanging(&admin, &partition).await).await?;
+        }
         let aborted = admin.abort_hanging_transactions(partition.clone()).await?;
         if aborted.is_empty() {
             let hint =
@@ -220,7 +220,37 @@ async fn abort(args: AbortArgs) -> Result<(), Failure> {
         return show_hanging(&args.admin, &aborted, "ABORTED FROM");
     }
     let aborted = Aborted { id: args.id.unwrap_or_default() };
+    plan::agree(args.yes, async |_| plan_for_open(&admin, &aborted.id).await).await?;
     admin.abort_transaction(&aborted.id).await?;
     args.admin
         .show(&aborted, |it| print(&format!("{}: no transaction is open now\n", Escaped(&it.id))))
+}
+
+/// An open transaction is known by its producer, the producer's epoch and its start.
+async fn plan_for_open(admin: &Admin, id: &str) -> Result<Exact<Option<(i64, i16, i64)>>, Failure> {
+    let Described {
+        state, producer_id, producer_epoch, started_ms, open_seconds, partitions, ..
+    } = described(admin.transaction(id).await?);
+    let facts =
+        started_ms.filter(|_| state == "Ongoing").map(|ms| (producer_id, producer_epoch, ms));
+    let consequence = match facts {
+        None => format!("{id} has no open transaction, so only its producer is fenced."),
+        Some(_) => format!(
+            "This discards the records of the transaction of {id} that has been open for {:.0} s \
+             in {}. Its producer is fenced.",
+            open_seconds.unwrap_or_default(),
+            counted(partitions.len(), "partition")
+        ),
+    };
+    Ok(Exact { facts, consequence, conflict: "the transaction has ended or another has begun" })
+}
+
+async fn plan_for_hanging(
+    admin: &Admin,
+    partition: &TopicPartition,
+) -> Result<Exact<Vec<HangingTransaction>>, Failure> {
+    let facts = admin.hanging_in(vec![partition.clone()]).await?;
+    let transactions = counted(facts.len(), "hanging transaction");
+    let consequence = format!("This discards the records of {transactions} in {partition}.");
+    Ok(Exact { facts, consequence, conflict: "the hanging transactions have changed" })
 }

@@ -5,6 +5,8 @@ use std::io::{self, Read};
 
 use synod_client::admin::Admin;
 
+use super::output::Report;
+
 tokio::task_local! {
     static EMBEDDED: Embedding;
 }
@@ -15,6 +17,8 @@ pub(crate) struct Embedding {
     pub(crate) input: String,
     /// Whether the command stops at a confirmation, which the server then asks for.
     pub(crate) is_unconfirmed: bool,
+    /// The plan that the user has confirmed.
+    pub(crate) plan: Option<Report>,
 }
 
 pub(crate) async fn scope<T>(embedding: Embedding, command: impl Future<Output = T>) -> T {
@@ -23,6 +27,10 @@ pub(crate) async fn scope<T>(embedding: Embedding, command: impl Future<Output =
 
 pub(crate) fn is_unconfirmed() -> bool {
     EMBEDDED.try_with(|it| it.is_unconfirmed).unwrap_or(false)
+}
+
+pub(crate) fn plan() -> Option<Report> {
+    EMBEDDED.try_with(|it| it.plan.clone()).ok().flatten()
 }
 
 /// The connection of the running command, if it is embedded.

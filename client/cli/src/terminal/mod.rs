@@ -4,6 +4,7 @@ pub mod amounts;
 pub(crate) mod each;
 pub(crate) mod embedded;
 pub(crate) mod output;
+pub(crate) mod plan;
 pub mod progress;
 pub(crate) mod prompt;
 pub(crate) mod stop;

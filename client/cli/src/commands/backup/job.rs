@@ -7,6 +7,7 @@ use super::{POLL_INTERVAL, send, send_again};
 use crate::access::admin_args::AdminArgs;
 use crate::terminal::amounts::bytes;
 use crate::terminal::output::{Failure, all_well, complain, print, shown};
+use crate::terminal::plan::{self, Exact};
 use crate::terminal::progress::Progress;
 
 pub(super) async fn begin(args: &AdminArgs, command: Command, waits: bool) -> Result<(), Failure> {
@@ -53,4 +54,20 @@ pub(super) async fn begin(args: &AdminArgs, command: Command, waits: bool) -> Re
         (job.state == JobState::Failed)
             .then(|| format!("the {} has failed: {}", job.title, shown(job.problem))),
     )
+}
+
+pub(super) async fn cancel(args: &AdminArgs) -> Result<(), Failure> {
+    let admin = args.admin().await?;
+    let make = async |_: Option<&_>| {
+        let ArchiveStatus { jobs, .. } = send(&admin, Command::ArchiveStatus).await?;
+        let job = jobs.into_iter().find(|job| job.state == JobState::Running);
+        let job = job.ok_or_else(|| Failure::failed("no backup or restore is running"))?;
+        let consequence = format!("The {} ends without a result.", job.title);
+        Ok(Exact { facts: job.id, consequence, conflict: "that job has ended" })
+    };
+    if plan::is_shown(true) {
+        plan::agree(true, make).await?;
+    }
+    let job: JobStatus = send(&admin, Command::CancelArchiveJob).await?;
+    args.show(&job, |job| print(&format!("cancelled the {}\n", job.title)))
 }

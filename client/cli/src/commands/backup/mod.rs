@@ -16,9 +16,9 @@ use inspect::ReadStore;
 use serde::de::DeserializeOwned;
 use synod_client::Error;
 use synod_client::admin::Admin;
-use synod_wire::backup::{BackupCommand as Command, JobStatus};
+use synod_wire::backup::BackupCommand as Command;
 
-use crate::terminal::output::{Failure, conclude, print};
+use crate::terminal::output::{Failure, conclude};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -60,10 +60,7 @@ async fn dispatch(command: BackupCommand, read: Option<ReadStore>) -> Result<(),
             let status = send(&args.admin().await?, Command::ArchiveStatus).await?;
             args.report(status, show::print_status)
         }
-        BackupCommand::Cancel(args) => {
-            let job: JobStatus = send(&args.admin().await?, Command::CancelArchiveJob).await?;
-            args.show(&job, |it| print(&format!("cancelled the {}\n", it.title)))
-        }
+        BackupCommand::Cancel(args) => job::cancel(&args).await,
         BackupCommand::List(args) => inspect::list(args, read).await,
         BackupCommand::Verify(args) => inspect::verify(args, read).await,
         BackupCommand::Delete(args) => deletion::delete(args).await,

@@ -2,32 +2,29 @@
 
 pub(crate) mod args;
 pub(crate) mod config;
+pub(crate) mod reset;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use synod_client::Error;
 use synod_client::admin::{Admin, GroupDescription, GroupMember, PartitionLag, ReachableGroups};
-use synod_client::cluster::{Isolation, OffsetSpec, PerPartition, TopicPartition};
-use synod_client::consumer::{CommittedOffset, Start};
+use synod_client::cluster::{PerPartition, TopicPartition};
 use synod_wire::security::Escaped;
 
 use crate::access::admin_args::AdminArgs;
 use crate::arguments::topic_names;
-use crate::reports::ResetOffset;
 use crate::terminal::each::{Outcome, for_each};
 use crate::terminal::output::{Failure, all_well, print, print_table, shown};
 use crate::terminal::prompt;
 use crate::terminal::watch;
-use args::{
-    DeleteArgs, DescribeArgs, GroupCommand, ListArgs, OffsetDeleteArgs, ResetArgs, ResetTo,
-};
+use args::{DeleteArgs, DescribeArgs, GroupCommand, ListArgs, OffsetDeleteArgs};
 
 pub(crate) async fn run(command: GroupCommand) -> Result<(), Failure> {
     match command {
         GroupCommand::List(args) => list(args).await,
         GroupCommand::Describe(args) => describe(args).await,
-        GroupCommand::Reset(args) => reset(args).await,
+        GroupCommand::Reset(args) => reset::run(args).await,
         GroupCommand::Delete(args) => delete(args).await,
         GroupCommand::OffsetDelete(args) => delete_offsets(args).await,
         GroupCommand::Config(args) => config::run(args).await,
@@ -223,103 +220,6 @@ fn print_described(group: &Described) -> Result<(), Failure> {
     };
     let heading = ["MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS"];
     print_table(heading, &group.members.iter().map(row).collect::<Vec<_>>())
-}
-
-async fn reset(args: ResetArgs) -> Result<(), Failure> {
-    let admin = args.admin.admin().await?;
-    let group = &args.group;
-    let offsets = admin.group_offsets_now(group).await?;
-    let topics = [args.topics, args.topic_list].concat();
-    let partitions = match topics.is_empty() {
-        false => named(&admin, &topics).await?,
-        true if offsets.is_empty() => {
-            let reason =
-                format!("group {group} has no committed offsets: specify topics with --topic");
-            return Err(Failure::failed(reason));
-        }
-        true => offsets.keys().cloned().collect(),
-    };
-    if !admin.group(group).await?.members.is_empty() {
-        let reason = format!(
-            "group {group} has members: stop them first, or they will overwrite the new \
-                 offsets"
-        );
-        return Err(Failure::failed(reason));
-    }
-    let targets = targets(&admin, &args.to, &partitions, &offsets).await?;
-    if !args.dry_run {
-        let wanted = targets.iter().map(|(p, &offset)| (p.clone(), CommittedOffset::new(offset)));
-        all_well(failures(admin.alter_group_offsets(group, &wanted.collect()).await?))?;
-    }
-    show_reset(&args.admin, args.dry_run, &offsets, &targets)
-}
-
-pub(crate) fn show_reset(
-    args: &AdminArgs,
-    is_dry_run: bool,
-    offsets: &BTreeMap<TopicPartition, CommittedOffset>,
-    targets: &BTreeMap<TopicPartition, i64>,
-) -> Result<(), Failure> {
-    let moved = targets.iter().map(|(partition, &after)| ResetOffset {
-        topic: partition.topic.to_string(),
-        partition: partition.partition,
-        before: offsets.get(partition).map(|committed| committed.offset),
-        after,
-    });
-    let moved: Vec<_> = moved.collect();
-    args.report(moved, |moved| {
-        let row = |moved: &ResetOffset| {
-            let (partition, after) = (moved.partition.to_string(), moved.after.to_string());
-            [moved.topic.clone(), partition, shown(moved.before), after]
-        };
-        let after = if is_dry_run { "WOULD BE" } else { "IS" };
-        let rows: Vec<_> = moved.iter().map(row).collect();
-        print_table(["TOPIC", "PARTITION", "WAS", after], &rows)
-    })
-}
-
-/// Where each partition shall stand; never before its first record or behind its end.
-pub(crate) async fn targets(
-    admin: &Admin,
-    to: &ResetTo,
-    partitions: &BTreeSet<TopicPartition>,
-    offsets: &BTreeMap<TopicPartition, CommittedOffset>,
-) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
-    let find = async |spec| {
-        let all = partitions.iter().cloned();
-        let found = admin.cluster().list_offsets(all, spec, Isolation::ReadUncommitted).await;
-        let each = found.into_iter().map(|(p, result)| Ok((p, result?.map(|found| found.offset))));
-        each.collect::<Result<BTreeMap<_, _>, Failure>>()
-    };
-    let (firsts, ends) = (find(OffsetSpec::Beginning).await?, find(OffsetSpec::End).await?);
-    let time = match to.to {
-        Some(Start::Timestamp(time)) => Some(time),
-        _ => to.to_datetime,
-    };
-    let times = match time {
-        Some(time) => find(OffsetSpec::Timestamp(time)).await?,
-        None => BTreeMap::new(),
-    };
-    let mut targets = BTreeMap::new();
-    for partition in partitions {
-        let first = firsts.get(partition).copied().flatten().unwrap_or(0);
-        let end = ends.get(partition).copied().flatten().unwrap_or(first);
-        let wanted = match to {
-            ResetTo { to_earliest: true, .. } | ResetTo { to: Some(Start::Beginning), .. } => first,
-            ResetTo { to_offset: Some(offset), .. } => *offset,
-            _ if time.is_some() => times.get(partition).copied().flatten().unwrap_or(end),
-            ResetTo { shift: Some(shift), .. } => match offsets.get(partition) {
-                Some(committed) => committed.offset.saturating_add(*shift),
-                None => {
-                    let reason = format!("{partition}: there is no committed offset to shift");
-                    return Err(Failure::failed(reason));
-                }
-            },
-            ResetTo { .. } => end,
-        };
-        targets.insert(partition.clone(), wanted.clamp(first, end.max(first)));
-    }
-    Ok(targets)
 }
 
 async fn delete(args: DeleteArgs) -> Result<(), Failure> {

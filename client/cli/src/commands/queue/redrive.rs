@@ -23,9 +23,10 @@ use super::redrive_args::{DiscardArgs, RedriveArgs, RetryArgs};
 use super::topics;
 use crate::commands::group;
 use crate::reports::RedriveCounts;
+use crate::terminal::amounts::counted;
 use crate::terminal::output::{Failure, complain, print};
+use crate::terminal::plan::{self, Plan};
 use crate::terminal::progress::Progress;
-use crate::terminal::prompt;
 
 /// Records that are remembered in order to recognize a second dead letter of one of them.
 const REMEMBERED_RECORDS: usize = 1 << 20;
@@ -38,7 +39,9 @@ const NAMED_LETTERS: u64 = 20;
 
 struct Redrive<'a> {
     admin: &'a Admin,
-    args: &'a RedriveArgs,
+    group: &'a str,
+    filter: LetterFilter,
+    is_dry_run: bool,
     /// The chosen dead letters that have not been found yet; `None`: all.
     chosen: Option<BTreeSet<(i32, i64)>>,
     discards: bool,
@@ -62,18 +65,54 @@ struct Source {
     records: Vec<ProducerRecord>,
 }
 
+/// Which dead letters a run takes, and what becomes of them.
+#[derive(Clone)]
+struct Selection {
+    /// Its relative times are resolved.
+    filter: LetterFilter,
+    /// `None`: all that match.
+    positions: Option<BTreeSet<(i32, i64)>>,
+    /// The letters from these offsets on stay. `None`: those that die during the run.
+    ends: Option<BTreeMap<TopicPartition, i64>>,
+    discards: bool,
+}
+
+#[derive(Clone)]
+struct RedrivePlan {
+    group: String,
+    selection: Selection,
+    counts: RedriveCounts,
+}
+
+impl Plan for RedrivePlan {
+    fn consequence(&self) -> String {
+        let RedriveCounts { moved, discarded, skipped, .. } = self.counts;
+        let (letters, group) = (counted(moved + discarded, "dead letter"), &self.group);
+        let effect = match self.selection.discards {
+            true => format!("This discards {letters} of {group}, which can no longer be retried."),
+            false => format!("This returns {letters} of {group} to the queue."),
+        };
+        if skipped == 0 { effect } else { format!("{effect} It skips {skipped}.") }
+    }
+
+    fn conflict(&self, current: &RedrivePlan) -> Option<String> {
+        (self.counts != current.counts)
+            .then(|| "some of the dead letters have been retried, discarded or deleted".into())
+    }
+}
+
 pub(super) async fn run(args: RedriveArgs) -> Result<(), Failure> {
-    let which = if args.filter.is_empty() { "all" } else { "the matching" };
-    let consequence = format!("This returns {which} dead letters of {} to the queue.", args.group);
-    prompt::confirm_on_terminal(args.yes || args.dry_run, &consequence)?;
-    Box::pin(redrive(args, None, false)).await
+    let filter = args.filter.clone();
+    confirm_and_run(&args, Selection { filter, positions: None, ends: None, discards: false }).await
 }
 
 pub(super) async fn retry(args: RetryArgs) -> Result<(), Failure> {
     let RetryArgs { group, letters, from, admin } = args;
     let filter = LetterFilter::default();
+    let positions = Some(letters.into_iter().collect());
+    let selection = Selection { filter: filter.clone(), positions, ends: None, discards: false };
     let args = RedriveArgs { group, filter, from, keep: false, dry_run: false, yes: true, admin };
-    Box::pin(redrive(args, Some(letters.into_iter().collect()), false)).await
+    run_and_report(&args.admin.admin().await?, &args, selection).await
 }
 
 pub(super) async fn discard(args: DiscardArgs) -> Result<(), Failure> {
@@ -84,41 +123,57 @@ pub(super) async fn discard(args: DiscardArgs) -> Result<(), Failure> {
             "choose the dead letters in one way: by their positions, by filters, or all",
         ));
     }
-    prompt::confirm_on_terminal(
-        yes || dry_run,
-        "Discarded dead letters can no longer be retried.",
-    )?;
-    let chosen = (!letters.is_empty()).then(|| letters.into_iter().collect());
+    let positions = (!letters.is_empty()).then(|| letters.into_iter().collect());
+    let selection = Selection { filter: filter.clone(), positions, ends: None, discards: true };
     let args = RedriveArgs { group, filter, from, keep: false, dry_run, yes, admin };
-    Box::pin(redrive(args, chosen, true)).await
+    confirm_and_run(&args, selection).await
 }
 
+async fn confirm_and_run(args: &RedriveArgs, mut selection: Selection) -> Result<(), Failure> {
+    let admin = &args.admin.admin().await?;
+    if !args.dry_run && plan::is_shown(args.yes) {
+        let make = async |confirmed: Option<&RedrivePlan>| {
+            let mut selection = confirmed.map_or(&selection, |plan| &plan.selection).clone();
+            let (_, counts) = Box::pin(redrive(admin, args, &mut selection, true)).await?;
+            Ok(RedrivePlan { group: args.group.clone(), selection, counts })
+        };
+        selection = plan::agree(args.yes, make).await?.selection;
+    }
+    run_and_report(admin, args, selection).await
+}
+
+/// Returns the dead-letter topics and the counts. The selection gets the ends that it has read to.
 async fn redrive(
-    args: RedriveArgs,
-    chosen: Option<BTreeSet<(i32, i64)>>,
-    discards: bool,
-) -> Result<(), Failure> {
-    let (admin, group) = (&args.admin.admin().await?, &args.group);
-    let sources = sources(admin, &args, chosen.is_some()).await?;
-    let (partitions, progress) = (size_limits(admin, group).await?, Progress::new("record", None));
-    let (producer, originals, seen, report) = Default::default();
+    admin: &Admin,
+    args: &RedriveArgs,
+    selection: &mut Selection,
+    is_dry_run: bool,
+) -> Result<(Vec<String>, RedriveCounts), Failure> {
+    let group = &args.group;
+    let topics = sources(admin, args, selection.positions.is_some()).await?;
     let mut redrive = Redrive {
         admin,
-        args: &args,
-        chosen,
-        discards,
-        producer,
-        partitions,
-        originals,
-        seen,
-        report,
-        progress,
+        group,
+        filter: selection.filter.clone(),
+        chosen: selection.positions.clone(),
+        discards: selection.discards,
+        is_dry_run,
+        producer: None,
+        partitions: size_limits(admin, group).await?,
+        originals: Originals::default(),
+        seen: BTreeSet::new(),
+        report: RedriveCounts::default(),
+        progress: Progress::new("record", None),
     };
     redrive.connect(Compression::None).await?;
     // Only now is the last transaction of an earlier run complete.
-    for mut source in Source::load(admin, group, &sources).await? {
-        let kept = redrive.drain(&mut source).await?;
-        if kept > 0 && !args.keep && !args.dry_run {
+    let sources = Source::load(admin, group, &topics).await?;
+    let current_ends = || sources.iter().map(|it| (it.partition.clone(), it.pending.end)).collect();
+    let ends = selection.ends.get_or_insert_with(current_ends);
+    for mut source in sources {
+        let end = ends.get(&source.partition).map_or(0, |end| source.pending.end.min(*end));
+        let kept = redrive.drain(&mut source, end).await?;
+        if kept > 0 && !args.keep && !is_dry_run {
             let deleted = admin.delete_records([(source.partition, Some(kept))].into()).await;
             group::failures(deleted).for_each(|error| {
                 complain(&format!("cannot delete the dead letters that were moved: {error}"));
@@ -132,11 +187,18 @@ async fn redrive(
     for position in redrive.chosen.take().unwrap_or_default() {
         redrive.skip(position, "the queue has no pending dead letter there");
     }
-    let Redrive { report, progress, .. } = redrive;
-    drop(progress);
+    Ok((topics, redrive.report))
+}
+
+async fn run_and_report(
+    admin: &Admin,
+    args: &RedriveArgs,
+    mut selection: Selection,
+) -> Result<(), Failure> {
+    let (sources, report) = Box::pin(redrive(admin, args, &mut selection, args.dry_run)).await?;
     let skipped = report.skipped;
     args.admin.report(report, |RedriveCounts { moved, discarded, duplicates, .. }| {
-        let verb = match (discards, args.dry_run) {
+        let verb = match (selection.discards, args.dry_run) {
             (true, true) => "would discard",
             (true, false) => "discarded",
             (false, true) => "would move",
@@ -208,32 +270,32 @@ async fn size_limits(
 
 impl Redrive<'_> {
     async fn connect(&mut self, compression: Compression) -> Result<(), Failure> {
-        if !self.args.dry_run {
+        if !self.is_dry_run {
             let config = ProducerConfig::default().compression(compression);
             let config = config.max_request_size(REQUEST_SIZE).buffer_size(REQUEST_SIZE);
-            let (cluster, id) = (self.admin.cluster().clone(), progress_id(&self.args.group));
+            let (cluster, id) = (self.admin.cluster().clone(), progress_id(self.group));
             self.producer = Some(TransactionalProducer::new(cluster, &id, config).await?);
         }
         Ok(())
     }
 
-    /// Handles the group's dead letters in one partition. Returns the offset of the first record
-    /// that has to stay.
-    async fn drain(&mut self, source: &mut Source) -> Result<i64, Failure> {
-        let (partition, end) = (&source.partition.clone(), source.pending.end);
+    /// Handles the group's dead letters in one partition, up to `end`. Returns the offset of the
+    /// first record that has to stay.
+    async fn drain(&mut self, source: &mut Source, end: i64) -> Result<i64, Failure> {
+        let partition = &source.partition.clone();
         let mut consumer =
             consumer(self.admin, partition, Start::Beginning, Isolation::ReadCommitted).await?;
         // The offsets from `passed` to the current one have no pending letter of this group.
         let (mut kept, mut passed) = (end, 0);
         // The same for the letters that match the filter.
         let mut swept = 0;
-        let filter = &self.args.filter;
+        let filter = &self.filter.clone();
         while consumer.position(partition)? < end
             && (kept == end || self.chosen.as_ref().is_none_or(|it| !it.is_empty()))
         {
             for letter in consumer.poll(POLL_TIMEOUT).await?.iter().filter(|it| it.offset < end) {
                 let offset = letter.offset;
-                let Some(origin) = origin(letter, &self.args.group) else {
+                let Some(origin) = origin(letter, self.group) else {
                     kept = kept.min(offset);
                     continue;
                 };
@@ -284,7 +346,7 @@ impl Redrive<'_> {
             return Ok(self.skip(position, "its partition is no longer in the queue's topics"));
         };
         let Some((record, size)) =
-            self.originals.restore(self.admin, &self.args.group, letter, &identity.0).await?
+            self.originals.restore(self.admin, self.group, letter, &identity.0).await?
         else {
             return Ok(self.skip(position, "its record is no longer in the queue's topics"));
         };
@@ -334,7 +396,7 @@ impl Redrive<'_> {
     async fn flush(&mut self, source: &mut Source) -> Result<(), Failure> {
         let (offsets, records) =
             (std::mem::take(&mut source.offsets), std::mem::take(&mut source.records));
-        if !offsets.is_empty() && !self.args.dry_run {
+        if !offsets.is_empty() && !self.is_dry_run {
             if !self.commit(&source.partition, &source.pending, records).await? {
                 return Err(Failure::failed(
                     "a record is too large; raise max.message.bytes of the queue's topic",
@@ -363,7 +425,7 @@ impl Redrive<'_> {
             transaction.send(record).await.ok();
         }
         let offsets = BTreeMap::from([(source.clone(), offset)]);
-        transaction.send_group_offsets(&progress_id(&self.args.group), &offsets).await.ok();
+        transaction.send_group_offsets(&progress_id(self.group), &offsets).await.ok();
         match transaction.commit().await {
             Err(TransactionError::Aborted(it))
                 if it.code() == Some(ErrorCode::MESSAGE_TOO_LARGE) =>

@@ -8,7 +8,9 @@ use super::{connect, parse_subject, subject_path};
 use crate::access::admin_args::AdminArgs;
 use crate::registry::{Api, RequestError, segment};
 use crate::reports::SchemaSettings;
+use crate::terminal::amounts::counted;
 use crate::terminal::output::{Failure, print, print_table};
+use crate::terminal::plan::{self, Exact};
 use crate::terminal::prompt;
 
 /// Arguments of `schema config`.
@@ -121,10 +123,19 @@ pub(super) async fn delete(args: DeleteArgs) -> Result<(), Failure> {
             "This permanently deletes {name}. Records that use them may no longer be decoded."
         );
         prompt::confirm(args.yes, &consequence)?;
-    } else {
-        let consequence =
-            format!("This hides {name} from serializers. Existing records can still be decoded.");
-        prompt::confirm_on_terminal(args.yes, &consequence)?;
+    } else if plan::is_shown(args.yes) {
+        let make = async |_: Option<&_>| {
+            let mut facts: Vec<u32> =
+                api.read(&format!("{}/versions", subject_path(subject))).await?;
+            facts.retain(|number| args.version.is_none_or(|chosen| chosen == *number));
+            let consequence = format!(
+                "This hides {} of {subject} from serializers: {facts:?}. Existing records can still \
+                 be decoded.",
+                counted(facts.len(), "version")
+            );
+            Ok(Exact { facts, consequence, conflict: "the subject's versions have changed" })
+        };
+        plan::agree(args.yes, make).await?;
     }
     let deleted: Value =
         api.send("DELETE", &format!("{path}?permanent={}", args.permanent), &Value::Null).await?;

@@ -4,6 +4,7 @@ pub(crate) mod alter;
 pub(crate) mod apply;
 pub(crate) mod args;
 pub(crate) mod deleted;
+mod trim;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -44,7 +45,7 @@ pub(crate) async fn run(command: TopicCommand) -> Result<(), Failure> {
         TopicCommand::Delete(args) => delete(args).await,
         TopicCommand::Undelete(args) => deleted::undelete(args).await,
         TopicCommand::Purge(args) => deleted::purge(args).await,
-        TopicCommand::Trim(args) => trim(args).await,
+        TopicCommand::Trim(args) => trim::run(args).await,
         TopicCommand::Apply(args) => apply::run(args).await,
         TopicCommand::Produce(args) => produce::run(args).await,
         TopicCommand::Consume(args) => consume::run(args).await,
@@ -355,88 +356,4 @@ async fn add_partitions(args: AddPartitionsArgs) -> Result<(), Failure> {
 struct Grown {
     topic: String,
     partitions: i32,
-}
-
-/// Before which place records are deleted.
-fn trim_point(text: &str) -> Result<Start, Failure> {
-    match offset_argument::parse(text) {
-        // Kafka's own tool means the end by -1, others the last one.
-        Ok(Start::Beginning | Start::Last(_)) | Err(_) => {
-            let forms = time::FORMS;
-            Err(Failure::usage(format!(
-                "'{text}' is not a valid position: expected an offset, end, {forms}"
-            )))
-        }
-        Ok(point) => Ok(point),
-    }
-}
-
-async fn trim(args: TrimArgs) -> Result<(), Failure> {
-    let point = trim_point(&args.offset)?;
-    let admin = args.admin.admin().await?;
-    let topic = topic_names::find(admin.cluster(), &args.topic).await?;
-    let mut partitions = args.partition;
-    if partitions.is_empty() {
-        partitions.extend(topic.partitions.iter().map(|partition| partition.index));
-    }
-    let partitions: Vec<_> =
-        partitions.into_iter().map(|p| TopicPartition::new(topic.name.clone(), p)).collect();
-    let consequence = format!(
-        "This permanently deletes the records before '{}' in {} of topic {}.",
-        args.offset,
-        counted(partitions.len(), "partition"),
-        topic.name
-    );
-    prompt::confirm_on_terminal(args.yes, &consequence)?;
-    let mut before = BTreeMap::new();
-    match point {
-        // The leader knows its end best.
-        Start::End => before.extend(partitions.into_iter().map(|partition| (partition, None))),
-        Start::Offset(offset) => {
-            let offset = i64::try_from(offset).unwrap_or(i64::MAX);
-            before.extend(partitions.into_iter().map(|partition| (partition, Some(offset))));
-        }
-        point => {
-            let points = partitions.into_iter().map(|partition| (partition, point)).collect();
-            let isolation = Isolation::ReadUncommitted;
-            let found = consumer::resolve(admin.cluster(), &points, isolation).await?;
-            before.extend(found.into_iter().map(|(partition, offset)| (partition, Some(offset))));
-        }
-    }
-    let trimmed =
-        admin.delete_records(before).await.into_iter().map(|(partition, result)| Trimmed {
-            partition: partition.partition,
-            start_offset: result.as_ref().ok().copied(),
-            error: result.err().map(|error| error.to_string()),
-        });
-    let trimmed: Vec<_> = trimmed.collect();
-    args.admin.show(&trimmed, |trimmed| {
-        let done = trimmed.iter().filter(|trimmed| trimmed.error.is_none());
-        let row = |t: &Trimmed| [t.partition.to_string(), shown(t.start_offset)];
-        let rows: Vec<_> = done.map(row).collect();
-        if rows.is_empty() { Ok(()) } else { print_table(["PARTITION", "START"], &rows) }
-    })?;
-    all_well(trimmed.into_iter().filter_map(|trimmed| trimmed.error))
-}
-
-#[derive(Serialize)]
-struct Trimmed {
-    partition: i32,
-    start_offset: Option<i64>,
-    error: Option<String>,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn trim_point_is_an_offset_a_timestamp_or_the_end() {
-        assert_eq!(trim_point("42").unwrap(), Start::Offset(42));
-        assert_eq!(trim_point("end").unwrap(), Start::End);
-        assert_eq!(trim_point("@1700000000").unwrap(), Start::Timestamp(1_700_000_000_000));
-        for bad in ["", "-1", "@", "@-1", "@yesterday", "1.5", "beginning"] {
-            assert!(matches!(trim_point(bad), Err(Failure::Usage(_))), "{bad}");
-        }
-    }
 }
