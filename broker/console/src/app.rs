@@ -18,6 +18,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 
 use crate::action::Notices;
+use crate::confirmations::Confirmations;
 use crate::pages::overview;
 use crate::request::{Context, Params, Request, link};
 use crate::response::{Content, Event, Payload, Problem, Response};
@@ -48,6 +49,7 @@ const MAJORITY_WAIT: Duration = Duration::from_secs(1);
 pub(crate) struct App {
     pub(crate) settings: Settings,
     pub(crate) sessions: Sessions,
+    pub(crate) confirmations: Confirmations,
     pub(crate) notices: Notices,
     pub(crate) overview: overview::State,
     /// The schema registry, or why its URL is invalid.
@@ -61,6 +63,7 @@ impl App {
             sessions: Sessions::default(),
             registry: settings.registry_url.as_deref().map(|url| Registry::new(url).map(Arc::new)),
             settings,
+            confirmations: Confirmations::default(),
             notices: Notices::default(),
             overview: overview::State::default(),
             body_budget: Arc::new(Semaphore::new(BODY_BUDGET)),

@@ -11,6 +11,7 @@ mod api;
 mod app;
 mod assets;
 mod attempts;
+mod confirmations;
 mod guard;
 mod oidc;
 mod pages;

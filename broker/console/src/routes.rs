@@ -5,7 +5,7 @@ use percent_encoding::percent_decode_str;
 
 use crate::request::{Params, Request};
 use crate::response::{Problem, Response};
-use crate::{api, assets, pages};
+use crate::{api, assets, confirmations, pages};
 
 pub(crate) type Handler = fn(Request) -> LocalBoxFuture<'static, Result<Response, Problem>>;
 
@@ -33,6 +33,7 @@ const ROUTES: &[Route] = &[
     route!("GET", "/console/oidc-login", pages::login::go_to_provider),
     route!("GET", "/console/oidc-callback", pages::login::return_from_provider),
     route!("GET", "/console/account", pages::account::show),
+    route!("POST", "/console/confirm", confirmations::confirm),
     route!("GET", "/console/", pages::overview::show),
     route!("GET", "/console/attention", pages::overview::attention::show),
     // Topics and records

@@ -45,7 +45,7 @@ impl Browser {
     ) -> Page {
         let confirmation = Page::of(self.post(page, action, fields));
         confirmation.has(&[question]);
-        self.submit(&confirmation, action, &[fields, &[("confirmed", "true")]].concat())
+        self.submit(&confirmation, "confirm?", &[])
     }
 }
 

@@ -305,6 +305,11 @@ document.addEventListener("click", (event) => {
     target.ariaExpanded = String(target.ariaExpanded === "false");
     if (target instanceof HTMLAnchorElement) void toggleRecord(target);
   }
+  if (target instanceof HTMLAnchorElement && target.matches("[data-export]")) {
+    // The page may not have caught up with what was typed.
+    const form = document.querySelector("form[role=search]");
+    if (form instanceof HTMLFormElement) target.search = `${fieldsOf(form)}`;
+  }
   if (target.matches("[data-theme-switch]")) switchTheme();
   if (target.matches("[data-back]")) history.back();
   if (target.matches("[data-copy]")) void copy(target);

@@ -118,21 +118,18 @@ fn backups(request: &Request, all: &[BackupInfo], own_cluster: &str) -> Markup {
 
 pub(crate) async fn create(request: Request) -> Result<Response, Problem> {
     let line = CommandLine::new("backup create").arg(request.params().required("name")?);
-    Action::new("Create backup", line).run(&request, link("backups", &[])).await
+    Action::new("Create backup", line).continuing().run(&request, link("backups", &[])).await
 }
 
 pub(crate) async fn restore(request: Request) -> Result<Response, Problem> {
     let line = CommandLine::new("backup restore").arg(request.params().required("name")?);
     let line = with_options(line, request.params(), &["topic", "as"]).flag("no-wait");
-    Action::new("Restore topic", line).run(&request, link("backups", &[])).await
+    Action::new("Restore topic", line).continuing().run(&request, link("backups", &[])).await
 }
 
 pub(crate) async fn cancel(request: Request) -> Result<Response, Problem> {
-    let action = Action::new("Cancel", CommandLine::new("backup cancel"));
-    action
-        .destructive("The running backup or restore ends without a result.")
-        .run(&request, link("backups", &[]))
-        .await
+    let action = Action::new("Cancel backup or restore", CommandLine::new("backup cancel"));
+    action.run(&request, link("backups", &[])).await
 }
 
 pub(crate) async fn delete(request: Request) -> Result<Response, Problem> {
@@ -144,11 +141,9 @@ pub(crate) async fn delete(request: Request) -> Result<Response, Problem> {
 
 pub(crate) async fn resume_retention(request: Request) -> Result<Response, Problem> {
     let line = CommandLine::new("backup resume-retention");
-    let mut action = Action::new("Resume retention", line.clone())
-        .destructive("Retention deletes the records that have expired, for good.");
-    if !Action::is_confirmed(&request) {
-        let warnings = request.run(&line.flag("dry-run")).await?.warnings;
-        action = action.preview(html! { @for line in &warnings { p { (ui::text(line)) } } });
-    }
+    let warnings = request.run(&line.clone().flag("dry-run")).await?.warnings;
+    let action = Action::new("Resume retention", line)
+        .destructive("Retention deletes the records that have expired, for good.")
+        .preview(html! { @for line in &warnings { p { (ui::text(line)) } } });
     action.run(&request, link("backups", &[])).await
 }

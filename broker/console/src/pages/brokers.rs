@@ -120,7 +120,7 @@ pub(crate) async fn operate(request: Request) -> Result<Response, Problem> {
             "All replicas of the broker are copied to other brokers, and then deleted from it.",
         ),
         "maintenance" => (
-            "Start maintenance of broker",
+            "Begin maintenance of broker",
             on_broker("cluster maintenance")?,
             "The broker hands over its leaderships. Its replicas are not replaced while it is down.",
         ),
@@ -137,9 +137,13 @@ pub(crate) async fn operate(request: Request) -> Result<Response, Problem> {
     };
     let title = form.get("broker").map_or(title.into(), |id| format!("{title} {id}"));
     let mut action = Action::new(title, line.clone());
-    if line.effect() == Effect::Destructive && !Action::is_confirmed(&request) {
+    if line.effect() == Effect::Destructive {
         let plan = View::<OperationReport>::dry_run(&request, &line).await?;
         action = action.destructive(consequence).preview(preview(&request, &plan));
+        // Only a decommission waits for the replicas and the leaderships to move.
+        if line.name() != "cluster decommission" {
+            action = action.continuing();
+        }
     }
     action.run(&request, link("brokers", &[])).await
 }

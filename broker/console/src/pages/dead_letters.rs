@@ -2,11 +2,11 @@
 
 use maud::{Markup, html};
 use synod_cli::CommandLine;
-use synod_cli::reports::{DeadLetter, DeadLetters, JobPosition, QueueJob, RedriveCounts};
+use synod_cli::reports::{DeadLetter, DeadLetters, JobPosition, QueueJob};
 
 use super::newest::{excerpt, record_link};
 use super::queues::{self, Tab};
-use super::view::{View, count, signed, with_options};
+use super::view::{View, with_options};
 use crate::action::Action;
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
@@ -122,15 +122,7 @@ fn row(request: &Request, id: &str, letter: &DeadLetter) -> Vec<Cell> {
 pub(crate) async fn redrive(request: Request) -> Result<Response, Problem> {
     let id = request.params().required("id")?;
     let line = filtered("queue redrive", &request)?;
-    let mut action = Action::new("Redrive dead letters", line.clone())
-        .destructive("The jobs return to this queue, and are deleted from the dead-letter topic.");
-    if !Action::is_confirmed(&request) {
-        let counted = View::<RedriveCounts>::dry_run(&request, &line).await?.report;
-        action = action.preview(ui::stats(&[
-            ("Records to move", count(signed(counted.moved))),
-            ("Skipped, because the original is gone", count(signed(counted.skipped))),
-        ]));
-    }
+    let action = Action::new("Redrive dead letters", line);
     action.run(&request, link("dead-letters", &[("id", id)])).await
 }
 
@@ -140,13 +132,7 @@ pub(crate) async fn discard_matching(request: Request) -> Result<Response, Probl
     if given_filters(&request).is_empty() {
         line = line.flag("all");
     }
-    let mut action = Action::new("Discard dead letters", line.clone())
-        .destructive("The jobs are not retried, and a redrive leaves them out.");
-    if !Action::is_confirmed(&request) {
-        let counted = View::<RedriveCounts>::dry_run(&request, &line).await?.report;
-        action =
-            action.preview(ui::stats(&[("Records to discard", count(signed(counted.discarded)))]));
-    }
+    let action = Action::new("Discard dead letters", line);
     action.run(&request, link("dead-letters", &[("id", id)])).await
 }
 
@@ -164,7 +150,6 @@ pub(crate) async fn retry(request: Request) -> Result<Response, Problem> {
 
 pub(crate) async fn discard(request: Request) -> Result<Response, Problem> {
     let id = request.params().required("id")?;
-    let action = Action::new("Discard dead letter", single_letter("queue discard", &request)?)
-        .destructive("The job is not retried, and a redrive leaves it out.");
+    let action = Action::new("Discard dead letter", single_letter("queue discard", &request)?);
     action.run(&request, link("dead-letters", &[("id", id)])).await
 }

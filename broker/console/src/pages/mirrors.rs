@@ -179,7 +179,7 @@ pub(crate) async fn operate(request: Request) -> Result<Response, Problem> {
     let line = CommandLine::new(&format!("mirror {operation}")).arg(name);
     let action = Action::new(format!("{label} mirror"), line);
     let action = match operation {
-        "promote" => action.destructive(
+        "promote" => action.continuing().destructive(
             "The topics become writable once the source's producers have stopped and everything is \
              copied. Copying then ends.",
         ),

@@ -87,15 +87,13 @@ fn command(request: &Request) -> Result<CommandLine, Problem> {
 }
 
 pub(crate) async fn start(request: Request) -> Result<Response, Problem> {
-    let line = command(&request)?.option("to", request.params().required("to")?.replace(' ', ""));
-    let action = Action::new("Reassign partitions", line)
-        .destructive("The partitions are copied to these brokers, and deleted from the others.");
+    let ids = request.params().required("to")?.split([' ', ',']).filter(|id| !id.is_empty());
+    let line = command(&request)?.option("to", Vec::from_iter(ids).join(","));
+    let action = Action::new("Reassign partitions", line).continuing();
     action.run(&request, link("reassignments", &[])).await
 }
 
 pub(crate) async fn cancel(request: Request) -> Result<Response, Problem> {
-    let action = Action::new("Cancel reassignment", command(&request)?.flag("cancel")).destructive(
-        "The partition keeps its previous replicas, and the partial copies are deleted.",
-    );
+    let action = Action::new("Cancel reassignment", command(&request)?.flag("cancel"));
     action.run(&request, link("reassignments", &[])).await
 }

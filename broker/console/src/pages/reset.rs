@@ -1,10 +1,10 @@
 //! Resetting the offsets of a consumer group or a queue, after a preview.
 
 use maud::{Markup, html};
-use synod_cli::CommandLine;
-use synod_cli::reports::ResetOffset;
+use synod_cli::reports::{ResetOffset, ResetPlan};
+use synod_cli::{CommandLine, CommandOutput};
 
-use super::view::{View, choice, count, signed};
+use super::view::{choice, count, signed};
 use crate::action::Action;
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
@@ -42,23 +42,27 @@ pub(super) async fn run(request: &Request, kind: &str) -> Result<Response, Probl
     let id = form.raw("id").unwrap_or_default();
     let line = CommandLine::new(&format!("{kind} reset")).arg(id);
     let line = match choice(form, "target", &TARGETS)? {
+        "to-earliest" | "to-latest" if form.get("value").is_some() => {
+            return Err(Problem::bad_request(
+                "the earliest and the latest offset take no value; choose what the value means \
+                 under 'Reset to', or clear it",
+            ));
+        }
         flag @ ("to-earliest" | "to-latest") => line.flag(flag),
         flag => line.option(flag, form.required("value")?.trim()),
     };
     let topics = form.get("topics").unwrap_or_default().split_whitespace();
     let line = topics.fold(line, |line, topic| line.option("topic", topic));
-    let plan = View::<Vec<ResetOffset>>::dry_run(request, &line).await?;
-    let preview = preview(request, &plan.report);
-    let action = Action::new("Reset offsets", line)
-        .destructive("Consumers continue at the new offsets, so they repeat or skip records.");
-    action.preview(preview).run(request, link(kind, &[("id", id)])).await
+    Action::new("Reset offsets", line)
+        .show_plan(preview)
+        .run(request, link(kind, &[("id", id)]))
+        .await
 }
 
-fn preview(request: &Request, partitions: &[ResetOffset]) -> Markup {
+fn preview(request: &Request, output: &CommandOutput) -> Markup {
+    let Some(plan) = output.report::<ResetPlan>() else { return html! {} };
+    let (partitions, [skipped, repeated]) = (&plan.0, plan.effects());
     let change = |it: &ResetOffset| Some(it.after.saturating_sub(it.before?));
-    let changes = || partitions.iter().filter_map(change);
-    let skipped = changes().map(|it| it.max(0)).reduce(i64::saturating_add);
-    let repeated = changes().map(|it| it.saturating_neg().max(0)).reduce(i64::saturating_add);
     let rows = partitions.iter().take(PREVIEW_ROWS).map(|it| {
         let effect = match change(it) {
             None => ui::badge(Tone::Neutral, "New"),

@@ -216,7 +216,6 @@ pub(crate) async fn cancel(request: Request) -> Result<Response, Problem> {
 pub(crate) async fn drop_all(request: Request) -> Result<Response, Problem> {
     let name = request.params().required("name")?;
     let line = CommandLine::new("topic trim").arg(name).option("offset", "end");
-    let action = Action::new("Drop all pending records", line)
-        .destructive("All records of the scheduled topic are deleted, and never delivered.");
+    let action = Action::new("Drop all pending records", line);
     action.run(&request, link("schedule", &[("name", name)])).await
 }

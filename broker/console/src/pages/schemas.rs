@@ -85,7 +85,11 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
             (ui::dialog(&request, "Change compatibility", form))
         }
         @if versions.iter().any(|listed| !listed.deleted) {
-            (ui::button(&request, link("schema-delete", &[("name", name)]), "Delete", Tone::Bad))
+            (ui::button(&request, link("schema-delete", &[("name", name)]), "Delete subject", Tone::Bad))
+        }
+        @if versions.iter().any(|listed| listed.version == number && !listed.deleted) {
+            @let target = link("schema-delete", &[("version", &number.to_string()), ("name", name)]);
+            (ui::button(&request, target, &format!("Delete version {number}"), Tone::Bad))
         }
     };
     Ok(Page::new("schemas", name, body).parent("Schemas", "schemas").tools(tools).into())
@@ -164,10 +168,13 @@ pub(crate) async fn configure(request: Request) -> Result<Response, Problem> {
 }
 
 pub(crate) async fn delete(request: Request) -> Result<Response, Problem> {
-    let line = CommandLine::new("schema delete").arg(request.params().required("name")?);
-    let action = Action::new("Delete subject", line).destructive(
-        "Serializers no longer find its versions, and its settings are removed. Existing records \
-         can still be decoded.",
-    );
-    action.run(&request, link("schemas", &[])).await
+    let name = request.params().required("name")?;
+    let line = CommandLine::new("schema delete").arg(name);
+    let (action, next) = match request.params().number::<u32>("version")? {
+        Some(number) => {
+            (Action::new("Delete version", line.arg(number)), version_link(name, number))
+        }
+        None => (Action::new("Delete subject", line), link("schemas", &[])),
+    };
+    action.run(&request, next).await
 }

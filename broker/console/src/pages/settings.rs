@@ -56,7 +56,7 @@ pub(super) async fn change_with(
         false => ("Change setting", command("set", format!("{setting}={value}"))),
     };
     let mut action = Action::new(title, command.clone());
-    if is_retention(setting) && !Action::is_confirmed(request) {
+    if is_retention(setting) {
         let estimates = request.run(&command.flag("dry-run")).await?.warnings;
         action = action.preview(html! { @for line in &estimates { p { strong { (line) } } } });
         action = action.destructive("Records that the new setting does not retain are deleted.");

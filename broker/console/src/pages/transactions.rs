@@ -102,18 +102,10 @@ fn hanging(request: &Request, view: &View<Vec<HangingSummary>>) -> Markup {
 
 pub(crate) async fn abort(request: Request) -> Result<Response, Problem> {
     let (form, line) = (request.params(), CommandLine::new("transaction abort"));
-    let (line, tab, consequence) = match form.get("id") {
-        Some(id) => (
-            line.arg(id),
-            "open",
-            "The records of the open transaction are discarded, and its producer is fenced.",
-        ),
-        None => (
-            with_options(line, form, &["topic", "partition"]),
-            "hanging",
-            "The records of all hanging transactions in this partition are discarded.",
-        ),
+    let (line, tab) = match form.get("id") {
+        Some(id) => (line.arg(id), "open"),
+        None => (with_options(line, form, &["topic", "partition"]), "hanging"),
     };
-    let action = Action::new("Abort transaction", line).destructive(consequence);
+    let action = Action::new("Abort transaction", line);
     action.run(&request, link("transactions", &[("show", tab)])).await
 }

@@ -252,6 +252,13 @@ fn workers(request: &Request, queue: &Queue) -> Markup {
 
 pub(crate) async fn create(request: Request) -> Result<Response, Problem> {
     let (form, id) = (request.params(), request.params().required("id")?);
+    // The command also changes a queue that exists.
+    if request.admin().await?.queue_definitions(Some(id)).await?.contains_key(id) {
+        return Err(Problem::new(
+            409,
+            format!("queue {id} already exists; configure it on its page"),
+        ));
+    }
     let line = with_options(CommandLine::new("queue create").arg(id), form, &["topic"]);
     let action = Action::new("Create queue", with_options(line, form, &CONFIGS));
     action.run(&request, link("queue", &[("id", id)])).await

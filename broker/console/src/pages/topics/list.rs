@@ -117,7 +117,6 @@ pub(crate) async fn delete(request: Request) -> Result<Response, Problem> {
 pub(crate) async fn empty(request: Request) -> Result<Response, Problem> {
     let name = request.params().required("name")?;
     Action::new("Empty topic", CommandLine::new("topic trim").arg(name).option("offset", "end"))
-        .destructive("All records are deleted permanently. The topic and its settings are kept.")
         .run(&request, topic_link("topic", name))
         .await
 }

@@ -137,8 +137,6 @@ fn with_json(topic: &str) -> CommandLine {
 pub(crate) async fn again(request: Request) -> Result<Response, Problem> {
     let (record, _) = record::find(&request).await?;
     let target = request.params().get("target").map_or(&*record.topic, str::trim);
-    // A mistyped name must not create a topic.
-    request.admin().await?.topic(target).await?;
     let mut line = Vec::new();
     write_record(&mut line, &record);
     let mut line: Value = serde_json::from_slice(&line).unwrap_or_default();
@@ -166,6 +164,8 @@ async fn write(
     line: String,
     command: String,
 ) -> Result<Response, Problem> {
+    // Neither a mistyped name nor the page of a deleted topic may create one.
+    request.admin().await?.topic(topic).await?;
     let receipts = records::produce(request, topic, None, &line.into(), None).await?;
     let notice = html! {
         @for (receipt, _) in &receipts {

@@ -47,7 +47,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     let selection: Vec<_> = request.query().iter().filter(|(name, _)| is_selection(name)).collect();
     let tools = html! {
         (ui::button(&request, topic_link("topic-empty", name), "Empty topic", Tone::Bad))
-        a .button href=(link("topic-export", &selection))
+        a .button href=(link("topic-export", &selection)) data-export
             title="Download the matching records as JSON lines" { "Export" }
         (ui::dialog(&request, "Produce a record", produce::form(&request, name, None)))
     };

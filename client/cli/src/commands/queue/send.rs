@@ -55,6 +55,8 @@ pub struct SendArgs {
 pub(super) async fn run(args: SendArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
     let topic = choose_topic(&admin, &args.group, args.topic).await?;
+    // A producer would create a deleted topic again.
+    admin.topic(&topic).await?;
     let value = args.value.map_or_else(read_value, |value| Ok(value.into_vec()))?;
     let schedule = ScheduleArgs { delay: args.delay, at: None, schedule_id: None, cancel: false };
     let address = Queue { group: args.group.clone(), topic: topic.clone() }.address();
