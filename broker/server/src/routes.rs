@@ -9,7 +9,7 @@ use synod_groups::transactions::{HasUnfinishedCommits, serve_verification, write
 use synod_kv::Forwarder;
 use synod_queues::deduplication::AppendOnce;
 use synod_queues::queues::{FindTime, Receive, ReceiveRuns, Resume, Update, Watch};
-use synod_queues::schedule::CountPending;
+use synod_queues::schedule::{CountPending, FindPending};
 use synod_replica::calls::{Append, AppendAccepted, Route, Trim};
 
 /// One route for each kind of call.
@@ -47,5 +47,6 @@ pub fn routes(kv: &Forwarder) -> Vec<Route> {
         Route::of::<Update>(),
         Route::of::<Trim>(),
         Route::of::<CountPending>(),
+        Route::of::<FindPending>(),
     ]
 }

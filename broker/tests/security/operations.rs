@@ -28,6 +28,7 @@ fn parameters(deleted_id: &Value) -> BTreeMap<&'static str, Value> {
         ("delete_queue", json!({"name": "jobs", "scope": "no_topics"})),
         ("undelete_queue", json!({"name": "jobs"})),
         ("list_unfinished", json!({"queue": queue, "partition": 0})),
+        ("list_scheduled", json!({"topic": "jobs.delayed", "selection": {"id": []}})),
         ("find_scheduled", json!({"topic": "jobs.delayed", "id": []})),
         ("acknowledge_jobs", json!({"queue": queue, "partition": 0, "member": "m", "batches": []})),
         ("note_job_error", json!({"queue": queue, "partition": 0, "offset": 0, "error": ""})),

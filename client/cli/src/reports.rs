@@ -169,7 +169,25 @@ pub struct JobPosition {
     pub offset: i64,
 }
 
-/// A job in `queue peek`. Its JSON is that of `consume --json`.
+impl JobPosition {
+    pub(crate) fn of(record: &ConsumerRecord) -> JobPosition {
+        JobPosition {
+            topic: record.topic.to_string(),
+            partition: record.partition,
+            offset: record.offset,
+        }
+    }
+}
+
+/// A record in `topic pending`.
+#[derive(Debug, Serialize)]
+pub struct ScheduledRecord {
+    pub due_ms: i64,
+    pub schedule_id: Option<String>,
+    pub record: QueueJob,
+}
+
+/// A job's record. Its JSON is that of `consume --json`.
 #[derive(Debug)]
 pub struct QueueJob(pub ConsumerRecord);
 

@@ -48,6 +48,8 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     endpoint("POST", "/topics/{topic}/partitions", "topic add-partitions", "AddedPartitions"),
     endpoint("POST", "/topics/{topic}/reassign", "topic reassign", "ReassignedTopic"),
     endpoint("POST", "/topics/{topic}/trim", "topic trim", "[TrimmedPartition]"),
+    endpoint("GET", "/topics/{topic}/pending", "topic pending", "[ScheduledRecord]"),
+    endpoint("POST", "/topics/{topic}/cancel", "topic cancel", "JobPosition"),
     endpoint("GET", "/groups", "group list", "[ListedGroup]"),
     endpoint("GET", "/groups/{group}", "group describe", "[Group]"),
     endpoint("DELETE", "/groups/{group}", "group delete", "[Outcome]"),

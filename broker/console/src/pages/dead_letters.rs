@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use synod_cli::CommandLine;
 use synod_cli::reports::{DeadLetter, DeadLetters, JobPosition, QueueJob};
 
-use super::newest::{excerpt, record_link};
+use super::cells::{excerpt, record_link};
 use super::queues::{self, Tab};
 use super::view::{View, with_options};
 use crate::action::Action;

@@ -1,29 +1,25 @@
 //! Topics with `schedule.target`, and their pending records.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
-use bytes::Bytes;
 use futures_util::future::join_all;
 use maud::{Markup, html};
-use synod_cli::reports::DescribedTopic;
-use synod_cli::{CommandLine, CommandOutput};
+use synod_cli::CommandLine;
+use synod_cli::reports::{DescribedTopic, QueueJob, ScheduledRecord};
 use synod_client::admin::{Admin, ConfigResource, ScheduleStatus};
 use synod_client::consumer::ConsumerRecord;
-use synod_client::producer::{Producer, ProducerConfig, ProducerRecord};
-use synod_client::wire::schedule::{
-    DELAY, DELIVER_AT, SCHEDULE_ID, TARGET, parse_delay, parse_time,
-};
+use synod_client::wire::jobs::{Command, Schedule, Selection};
+use synod_client::wire::schedule::TARGET;
 
-use super::newest::{self, excerpt, header, record_link, text_header};
-use super::view::{self, View, count, duration_cell, now_ms, signed};
+use super::cells::{excerpt, record_link};
+use super::view::{self, View, count, duration_cell, now_ms, signed, with_options};
 use crate::action::Action;
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
 use crate::ui::{self, Cell, Field, Page, Table, Tone, format};
 
-/// Longest id of a record that can be cancelled here, since it is part of a link.
-const ID_BYTES: usize = 1024;
+/// Most pending records that are listed.
+const SHOWN_COUNT: usize = 100;
 
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let admin = request.admin().await?;
@@ -102,14 +98,15 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     let statuses = || topic.partitions.iter().filter_map(|it| it.schedule.as_ref());
     let blocked = statuses().filter_map(|it| it.blocked.as_deref());
     let blocked: Vec<_> = blocked.map(|reason| format!("Delivery is blocked: {reason}")).collect();
-    let mut pending = Pending::default();
-    let is_all = newest::read(&request, name, &mut |record| pending.add(&request, record)).await?;
+    let line = CommandLine::new("topic pending").arg(name).option("count", SHOWN_COUNT);
+    let line = with_options(line, request.params(), &["id"]);
+    let listed = View::<Vec<ScheduledRecord>>::load(&request, line).await;
     let empty = html! {
         p { "Produce a record with the header synod-delay or synod-deliver-at:" }
         (ui::example(&request, &format!("echo hello | synod produce {name} --delay 10m")))
     };
     let table = Table::new(&request, &["Due", "Due at (UTC)", "Schedule id", "Key", "Value", ""])
-        .empty(ui::empty("No records with a future due time", empty));
+        .empty(ui::empty("No pending records", empty));
     let body = html! {
         (view::warnings(&blocked))
         (ui::stats(&[
@@ -118,11 +115,23 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
             ("Next due", due(statuses().filter_map(|it| it.next_due_ms).min())),
             ("Late by", view::duration(statuses().filter_map(|it| signed(it.late_ms)).max())),
         ]))
-        @if !is_all {
-            (ui::notice(Tone::Neutral, html! { "Only the most recently scheduled records are listed." }))
+        form .fields role="search" {
+            (ui::hidden("name", name))
+            (Field::new("id", "Schedule id").value(request.params().get("id").unwrap_or_default()).text())
         }
-        (table.rows(pending.rows()))
-        (view.command(&request))
+        @match &listed {
+            Ok(listed) => {
+                @if listed.report.len() == SHOWN_COUNT {
+                    p .muted {
+                        "Only the " (SHOWN_COUNT) " records that are due first are listed. Find any "
+                        "other by its id or in the topic, and cancel it on its own page."
+                    }
+                }
+                (table.rows(listed.report.iter().map(|it| record_row(&request, it)).collect()))
+                (listed.command(&request))
+            }
+            Err(problem) => (ui::problem(problem)),
+        }
     };
     let drop = link("schedule-drop", &[("name", name)]);
     let tools = html! {
@@ -133,57 +142,36 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     Ok(page.tools(tools).into())
 }
 
-/// The rows of the records that are not yet due, with their due times.
-#[derive(Default)]
-struct Pending(BTreeMap<(i32, Identity), (i64, Vec<Cell>)>);
-
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Identity {
-    /// A hash of the id, which may be large. A later record with that id replaces this one.
-    Id(u64),
-    Offset(i64),
-}
-
-impl Pending {
-    fn add(&mut self, request: &Request, record: &ConsumerRecord) {
-        let id = header(record, SCHEDULE_ID);
-        let hash = |id| Identity::Id(BuildHasherDefault::<DefaultHasher>::new().hash_one(id));
-        let key = (record.partition, id.map_or(Identity::Offset(record.offset), hash));
-        let delay = text_header(record, DELAY).and_then(parse_delay);
-        let at = text_header(record, DELIVER_AT).and_then(parse_time);
-        let due_ms = at.max(delay.map(|delay| record.timestamp.saturating_add(delay)));
-        let is_cancellation = id.is_some() && record.value.is_none();
-        match due_ms.filter(|due_ms| *due_ms > now_ms() && !is_cancellation) {
-            Some(due_ms) => self.0.insert(key, (due_ms, record_row(request, record, due_ms))),
-            None => self.0.remove(&key),
-        };
-    }
-
-    fn rows(self) -> Vec<Vec<Cell>> {
-        let mut rows = Vec::from_iter(self.0.into_values());
-        rows.sort_by_key(|row| row.0);
-        rows.into_iter().map(|row| row.1).collect()
-    }
-}
-
-fn record_row(request: &Request, record: &ConsumerRecord, due_ms: i64) -> Vec<Cell> {
-    let id = text_header(record, SCHEDULE_ID).filter(|id| (1..=ID_BYTES).contains(&id.len()));
-    let cancel = id.map(|id| {
-        let partition = record.partition.to_string();
-        let action = [("name", &*record.topic), ("partition", &partition), ("id", id)];
-        html! { .actions { (ui::button(request, link("schedule-cancel", &action), "Cancel", Tone::Bad)) } }
-    });
+fn record_row(request: &Request, scheduled: &ScheduledRecord) -> Vec<Cell> {
+    let ScheduledRecord { due_ms, schedule_id, record: QueueJob(record) } = scheduled;
+    let own = record_link(&record.topic, record.partition, record.offset);
     vec![
-        Cell::markup(due(Some(due_ms))).sorted_by(due_ms),
-        Cell::link(
-            format::time(due_ms),
-            record_link(&record.topic, record.partition, record.offset),
-        ),
-        excerpt(header(record, SCHEDULE_ID)),
+        Cell::markup(due(Some(*due_ms))).sorted_by(*due_ms),
+        Cell::link(format::time(*due_ms), own),
+        Cell::text(schedule_id.as_deref().unwrap_or_default()),
         excerpt(record.key.as_ref()),
         excerpt(record.value.as_ref()),
-        Cell::markup(cancel.unwrap_or_default()),
+        Cell::markup(html! { .actions { (cancel_button(request, record, "Cancel")) } }),
     ]
+}
+
+fn cancel_button(request: &Request, record: &ConsumerRecord, label: &str) -> Markup {
+    let position = format!("{}:{}", record.partition, record.offset);
+    let action = link("schedule-cancel", &[("name", &record.topic), ("position", &position)]);
+    ui::button(request, action, label, Tone::Bad)
+}
+
+/// A button for the page of a record, if that is pending in a scheduled topic.
+pub(super) async fn cancel_if_pending(
+    request: &Request,
+    record: &ConsumerRecord,
+) -> Option<Markup> {
+    let (partition, offset) = (record.partition.cast_unsigned(), record.offset.cast_unsigned());
+    let selection = Selection::At { partition, offset };
+    let list = Command::ListScheduled { topic: record.topic.to_string(), selection };
+    let found: Schedule =
+        request.admin().await.ok()?.job_command(&record.topic, &list).await.ok()?;
+    found.records.first().map(|_| cancel_button(request, record, "Cancel its delivery"))
 }
 
 pub(crate) async fn create(request: Request) -> Result<Response, Problem> {
@@ -194,23 +182,12 @@ pub(crate) async fn create(request: Request) -> Result<Response, Problem> {
 }
 
 pub(crate) async fn cancel(request: Request) -> Result<Response, Problem> {
-    let form = request.params();
-    let (name, id) = (form.required("name")?, form.required("id")?);
-    let partition = form.number("partition")?.unwrap_or(0);
-    let line = CommandLine::new("produce").arg(name).option("partition", partition);
-    let action =
-        Action::new("Cancel scheduled record", line.option("schedule-id", id).flag("cancel"))
-            .destructive("The record is not delivered, unless it becomes due first.");
-    let produce = async {
-        let admin = request.admin().await?;
-        // A producer would wait for a topic that does not exist.
-        admin.topic(name).await?;
-        let producer = Producer::new(admin.cluster().clone(), ProducerConfig::default())?;
-        let record = ProducerRecord::new(name).partition(partition);
-        producer.write(record.header(SCHEDULE_ID, Some(Bytes::from(id.to_owned())))).await?;
-        Ok(CommandOutput::default())
-    };
-    action.run_with(&request, link("schedule", &[("name", name)]), Box::pin(produce)).await
+    let name = request.params().required("name")?;
+    let line =
+        CommandLine::new("topic cancel").arg(name).arg(request.params().required("position")?);
+    let action = Action::new("Cancel scheduled record", line)
+        .destructive("The record is not delivered, unless it becomes due first.");
+    action.run(&request, link("schedule", &[("name", name)])).await
 }
 
 pub(crate) async fn drop_all(request: Request) -> Result<Response, Problem> {

@@ -27,6 +27,8 @@ pub(super) struct Scanned {
     pub(super) id: Option<IdHash>,
     /// It has an id and a null value.
     pub(super) cancels: bool,
+    /// The earlier record that its id names by its position.
+    pub(super) replaces: Option<Position>,
 }
 
 /// From the highest bits: the due time, the offset within the chunk, and whether there is an id.
@@ -98,15 +100,20 @@ impl Index {
         self.heads.first().map(|head| head.due_ms)
     }
 
-    /// Whether a record with this id is pending.
-    pub(super) fn has(&self, id: IdHash) -> bool {
-        self.ids.get(id).is_some_and(|offset| is_pending(&self.chunks, offset))
+    /// The pending record with this id.
+    pub(super) fn with_id(&self, id: IdHash) -> Option<Position> {
+        self.at(self.ids.get(id)?)
+    }
+
+    /// The pending record with this offset.
+    pub(super) fn at(&self, offset: u64) -> Option<Position> {
+        pending_at(&self.chunks, offset)
     }
 
     /// Takes in the records of the log up to `end`.
     pub(super) fn extend(&mut self, records: &[Scanned], end: u64) {
         let from = self.end;
-        for &Scanned { position, id, cancels } in records {
+        for &Scanned { position, id, cancels, replaces } in records {
             if position.offset < from {
                 continue;
             }
@@ -114,6 +121,9 @@ impl Index {
             let old = id.and_then(|id| self.ids.replace(id, is_pending.then_some(position.offset)));
             if let Some(old) = old.filter(|_| !is_planted(PlantedBug::ReplacedRecordKept)) {
                 self.retain(old / CHUNK_SPAN, |position| position.offset != old);
+            }
+            if let Some(old) = replaces {
+                self.retain(old.offset / CHUNK_SPAN, |position| position != old);
             }
             if is_pending {
                 self.push(position, id.is_some());
@@ -170,7 +180,7 @@ impl Index {
             if checked >= SWEEP_COUNT {
                 return true;
             }
-            checked += ids.sweep(|offset| is_pending(chunks, offset));
+            checked += ids.sweep(|offset| pending_at(chunks, offset).is_some());
         }
         false
     }
@@ -212,9 +222,9 @@ impl Index {
     }
 }
 
-fn is_pending(chunks: &BTreeMap<u64, Chunk>, offset: u64) -> bool {
+fn pending_at(chunks: &BTreeMap<u64, Chunk>, offset: u64) -> Option<Position> {
     let number = offset / CHUNK_SPAN;
-    let offset_of = |entry: &Entry| entry.position(number).offset;
-    let has = |it: &Chunk| it.entries.binary_search_by_key(&offset, offset_of).is_ok();
-    chunks.get(&number).is_some_and(has)
+    let entries = &chunks.get(&number)?.entries;
+    let found = entries.binary_search_by_key(&offset, |entry| entry.position(number).offset);
+    Some(entries[found.ok()?].position(number))
 }

@@ -39,6 +39,6 @@ mod tail;
 #[cfg(test)]
 mod tests;
 
-pub use query::CountPending;
+pub use query::{CountPending, FindPending};
 pub use service::{is_paused, kind};
 pub use store::exported;

@@ -7,6 +7,7 @@ use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_log::{LogError, LogView};
 use synod_replica::partition::ScheduleHeaders;
 use synod_wire::batch::{Batch, BatchError, Batches, RecordRef};
+use synod_wire::schedule::parse_position_id;
 
 use super::ids::IdHash;
 use super::index::Scanned;
@@ -43,7 +44,9 @@ pub(super) fn scan(log: &LogView, from: u64, end: u64) -> Result<(Vec<Scanned>, 
             if position.offset >= from && found.len() < SCAN_COUNT {
                 let id = headers.id.filter(|id| !id.is_empty()).map(IdHash::of);
                 let cancels = id.is_some() && record.value.is_none();
-                found.push(Scanned { position, id, cancels });
+                let replaces = headers.id.and_then(parse_position_id);
+                let replaces = replaces.map(|(offset, due_ms)| Position { due_ms, offset });
+                found.push(Scanned { position, id, cancels, replaces });
             }
         })?;
         if let Some(last) = found.get(SCAN_COUNT - 1) {

@@ -12,7 +12,6 @@ use synod_replica::calls::Port;
 use synod_replica::memory::{Budget, Charge};
 use synod_replica::partition::{PartitionView, Schedule, ScheduleStatus};
 
-use super::ids::IdHash;
 use super::leader::Leader;
 use super::query::Query;
 use super::tail::Tail;
@@ -119,9 +118,8 @@ impl Scheduler {
     fn respond(&mut self, now_ms: u64) {
         let index = &self.tail.index;
         let ready = self.queries.extract_if(.., |it| it.0 <= index.end() || it.1 <= now_ms);
-        for (end, _, Query { id, reply }) in ready {
-            let count = id.map_or(index.count(), |id| index.has(IdHash::of(&id)).into());
-            reply.send((end <= index.end()).then_some(count as u64));
+        for (end, _, query) in ready {
+            query.respond((end <= index.end()).then_some(index));
         }
     }
 

@@ -74,7 +74,7 @@ fn index_has_exactly_the_pending_records_on_every_replica() {
     for seed in 0..20 {
         let mut random = Random::of(seed, 0);
         let (mut leader, mut follower) = (Index::default(), Index::default());
-        let (mut log, mut cursor) = (Vec::new(), Cursor::default());
+        let (mut log, mut cursor) = (Vec::<Scanned>::new(), Cursor::default());
         let mut pending: BTreeMap<Position, Option<IdHash>> = BTreeMap::new();
         for step in 0..60 {
             let from = log.len();
@@ -84,7 +84,11 @@ fn index_has_exactly_the_pending_records_on_every_replica() {
                 let cancels = id.is_some() && random.chance(20);
                 pending.retain(|_, other| id.is_none() || *other != id);
                 pending.extend((!cancels).then_some((position, id)));
-                log.push(Scanned { position, id, cancels });
+                // An id may name any earlier record by its position, also one that is delivered.
+                let names_one = id.is_some() && !log.is_empty() && random.chance(20);
+                let replaces = names_one.then(|| log[random.index(log.len())].position);
+                pending.retain(|position, _| Some(*position) != replaces);
+                log.push(Scanned { position, id, cancels, replaces });
             }
             let (end, time_ms) = (log.len() as u64, step * 10 + random.below(100));
             leader.extend(&log[from..], end);
@@ -121,6 +125,7 @@ fn pending_record_with_an_id_takes_26_bytes_until_it_is_delivered() {
         position: Position { due_ms: offset * 7919 % COUNT, offset },
         id: Some(IdHash::of(&offset.to_le_bytes())),
         cancels: false,
+        replaces: None,
     };
     let mut index = Index::default();
     index.extend(&(0..COUNT).map(record).collect::<Vec<_>>(), COUNT);

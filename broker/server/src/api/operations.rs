@@ -171,6 +171,7 @@ static OPERATIONS: &[Operation] = operations! {
     }
     commands::handle {
         "list_unfinished": Resources, Reads, Audit::None;
+        "list_scheduled": Resources, Reads, Audit::None;
         "find_scheduled": Resources, Reads, Audit::None;
         "acknowledge_jobs": Resources, Changes, Audit::None;
         "note_job_error": Resources, Changes, Audit::None;

@@ -31,6 +31,12 @@ pub(crate) fn parse(text: &str) -> Result<Start, String> {
     })
 }
 
+/// The partition and the offset of one record.
+pub(crate) fn parse_position(text: &str) -> Result<(i32, i64), &'static str> {
+    let (partition, offset) = text.split_once(':').unwrap_or(("0", text));
+    partition.parse().ok().zip(offset.parse().ok()).ok_or("expected an offset such as 17 or 2:17")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

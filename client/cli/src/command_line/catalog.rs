@@ -41,7 +41,7 @@ const COMMANDS: [(Effect, &str); 3] = [
          kv locks,lease describe,lease list,queue describe,queue list,quota list,topic describe,\
          topic list,transaction describe,transaction list,user list,mirror status,backup list,\
          backup status,queue peek,schema list,schema show,schema versions,schema diff,\
-         queue dead",
+         queue dead,topic pending",
     ),
     (
         Effect::Change,
@@ -58,7 +58,7 @@ const COMMANDS: [(Effect, &str); 3] = [
          queue delete,queue redrive,queue reset,quota delete,topic add-partitions,topic delete,\
          topic trim,transaction abort,user delete,mirror delete,mirror failover,mirror promote,\
          topic purge,queue purge,queue discard,backup cancel,backup delete,backup resume-retention,\
-         schema delete",
+         schema delete,topic cancel",
     ),
 ];
 

@@ -4,6 +4,7 @@ pub(crate) mod deadline;
 pub(crate) mod each_broker;
 pub(crate) mod features;
 pub(crate) mod losses;
+pub(crate) mod reading;
 pub(crate) mod restart_risks;
 pub(crate) mod retention;
 pub(crate) mod sizes;

@@ -220,6 +220,39 @@ pub enum Command {
     NoteJobError { queue: Queue, partition: u32, offset: u64, error: String },
     /// Responds with the partitions in which a schedule id is pending.
     FindScheduled { topic: String, id: Vec<u8> },
+    /// Responds with a [`Schedule`].
+    ListScheduled { topic: String, selection: Selection },
+}
+
+/// Pending records of a scheduled topic. The encoding is part of the protocol between brokers.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Selection {
+    /// Those that are due first.
+    Earliest {
+        count: u16,
+    },
+    Id(Vec<u8>),
+    At {
+        partition: u32,
+        offset: u64,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Pending {
+    pub due_ms: u64,
+    pub partition: u32,
+    pub offset: u64,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Schedule {
+    /// In the order of their due times.
+    pub records: Vec<Pending>,
+    /// The broker's clock after it has found them.
+    pub now_ms: u64,
+    pub is_paused: bool,
 }
 
 /// The numbers of jobs that a purge has dropped.

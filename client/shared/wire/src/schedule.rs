@@ -22,6 +22,27 @@ pub const DELAY: &str = "synod-delay";
 /// The header by which a later record of the same partition replaces or cancels a pending one.
 pub const SCHEDULE_ID: &str = "synod-schedule-id";
 
+/// Begins a schedule id that names a pending record by its position, whatever its own id is.
+const POSITION_PREFIX: &str = "synod-position:";
+
+/// The schedule id that replaces or cancels the record with this offset and due time. The time
+/// keeps it from matching another record in a topic that was copied with other offsets.
+///
+/// ```
+/// use synod_wire::schedule::{parse_position_id, position_id};
+/// assert_eq!(parse_position_id(position_id(7, 1000).as_bytes()), Some((7, 1000)));
+/// ```
+pub fn position_id(offset: u64, due_ms: u64) -> String {
+    format!("{POSITION_PREFIX}{offset}:{due_ms}")
+}
+
+/// The inverse of [`position_id`].
+pub fn parse_position_id(id: &[u8]) -> Option<(u64, u64)> {
+    let position = str::from_utf8(id.strip_prefix(POSITION_PREFIX.as_bytes())?).ok()?;
+    let (offset, due_ms) = position.split_once(':')?;
+    offset.parse().ok().zip(due_ms.parse().ok())
+}
+
 const MINUTE: i64 = 60_000;
 const HOUR: i64 = 60 * MINUTE;
 const DAY: i64 = 24 * HOUR;

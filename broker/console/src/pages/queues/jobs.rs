@@ -6,7 +6,7 @@ use synod_cli::reports::QueueJob;
 
 use super::{Tab, page};
 use crate::action::Action;
-use crate::pages::newest::{excerpt, record_link};
+use crate::pages::cells::{excerpt, record_link};
 use crate::pages::view::{View, with_options};
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};

@@ -8,6 +8,7 @@ use synod_client::cluster::Isolation;
 use synod_client::consumer::{ConsumerRecord, Start};
 
 use super::{content, produce, record_link, topic_link};
+use crate::pages::schedules;
 use crate::records::{Limits, Query, Reader, uncommitted};
 use crate::request::Request;
 use crate::response::{Problem, Response};
@@ -54,7 +55,9 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     };
     let neighbors = record_link("topic", topic, *partition, offset.saturating_sub(10).max(0));
     let edit = produce::can_edit(&record).then(|| produce::form(&request, topic, Some(&record)));
+    let cancel = schedules::cancel_if_pending(&request, &record).await;
     let tools = html! {
+        (cancel.unwrap_or_default())
         a .button href=(neighbors) { "Records around it" }
         @if let Some(form) = edit { (ui::dialog(&request, "Edit a copy", form)) }
         (ui::dialog(&request, "Produce again", produce::again_form(&request, &record)))

@@ -1,17 +1,15 @@
 //! The queue operations of OperateCluster.
 
-use bytes::Bytes;
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
 use synod_log::key::PartitionKey;
 use synod_queues::queues::{Ack, Change, Update};
 use synod_replica::calls::Trim;
 use synod_wire::jobs::{Command, JobError, Purged, Queue};
-use synod_wire::schedule::TARGET;
 use synod_wire::{ErrorCode, RequestHeader};
 
-use super::target::{CONSUME, DISCARD, INSPECT, SEND, open, partitions};
-use super::{expiry, leader};
+use super::target::{CONSUME, DISCARD, INSPECT, open, partitions};
+use super::{expiry, leader, scheduled};
 use crate::api::deletion_log::Requester;
 use crate::api::operations::{Request, Response};
 use crate::broker::Broker;
@@ -36,7 +34,12 @@ async fn run(
     let broker = context.broker();
     match command {
         Command::PurgeQueue { queue } => Ok(json!(purge(context, header, &queue).await?)),
-        Command::FindScheduled { topic, id } => Ok(json!(find(context, &topic, id.into()).await?)),
+        Command::FindScheduled { topic, id } => {
+            Ok(json!(scheduled::find(context, &topic, id.into()).await?))
+        }
+        Command::ListScheduled { topic, selection } => {
+            Ok(json!(scheduled::list(context, &topic, &selection).await?))
+        }
         Command::ListUnfinished { queue, partition } => {
             let key = partition_of(context, &queue, partition, INSPECT)?;
             expiry::expire(broker, &queue.group, key).await?;
@@ -124,15 +127,4 @@ pub(crate) async fn purge(
     purged.jobs = try_join_all(partitions(&topic).map(finish)).await?.iter().sum();
     logged.finish(ErrorCode::NONE);
     Ok(purged)
-}
-
-/// The partitions in which a schedule id is pending.
-async fn find(context: &Context, topic: &str, id: Bytes) -> Result<Vec<u32>, JobError> {
-    let found = open(context, &Queue::named(topic), SEND)?;
-    if found.configs.get(TARGET).is_none_or(String::is_empty) {
-        return Err(JobError::Invalid(format!("topic {topic} has no {TARGET}")));
-    }
-    let count = |key| leader::pending(context.broker(), key, Some(id.clone()));
-    let counts = try_join_all(partitions(&found).map(count)).await?;
-    Ok((0..).zip(counts).filter(|(_, count)| *count > 0).map(|(index, _)| index).collect())
 }

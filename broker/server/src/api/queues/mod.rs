@@ -4,7 +4,7 @@
 //! | module | job |
 //! |---|---|
 //! | `definitions`, `deletion` | create, change, delete and restore a queue |
-//! | `commands`, `reports` | the command line's other requests |
+//! | `commands`, `reports`, `scheduled` | the command line's other requests |
 //! | `gateway` | send, receive and settle jobs for the HTTP and SQS APIs |
 //! | `maintenance` | migration, expiry and retention in the background |
 //! | `permissions`, `target` | who may do what, and to which topics |
@@ -22,4 +22,5 @@ pub(crate) mod ordering;
 mod permissions;
 mod progress;
 mod reports;
+mod scheduled;
 pub(crate) mod target;

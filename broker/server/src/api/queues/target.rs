@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use synod_cluster::metadata::queue::QueueImage;
+use synod_cluster::metadata::record::DEFAULTS_LEVEL;
 use synod_cluster::metadata::{MetadataImage, TopicImage, is_internal};
 use synod_groups::groups::partition_state::is_reserved;
 use synod_log::key::PartitionKey;
@@ -40,6 +41,17 @@ pub(crate) fn open(
     let image = context.image();
     let topic = image.topic(&queue.topic).filter(|topic| !topic.partitions.is_empty());
     topic.cloned().ok_or_else(|| JobError::NoQueue(queue.group.chars().take(256).collect()))
+}
+
+/// For an operation that a leader of release 0.4 would not know.
+pub(super) fn check_version(context: &Context) -> Result<(), JobError> {
+    if context.image().version() < DEFAULTS_LEVEL {
+        return Err(JobError::Invalid(format!(
+            "this needs cluster version {DEFAULTS_LEVEL}; upgrade all brokers, and run `synod \
+             cluster upgrade`"
+        )));
+    }
+    Ok(())
 }
 
 /// Checks that the cluster can have a queue with this name.

@@ -9,13 +9,14 @@ use synod_client::consumer::{ConsumerRecord, Start};
 use synod_wire::security::Escaped;
 
 use super::filter::LetterFilter;
-use super::letter::{POLL_TIMEOUT, consumer, header, origin, reason};
-use super::peek::{excerpt, time_text};
+use super::letter::{header, origin, reason};
 use super::pending::PendingLetters;
 use super::topics;
 use crate::access::admin_args::AdminArgs;
 use crate::arguments::complete;
+use crate::inspection::reading::{POLL_TIMEOUT, consumer};
 use crate::reports::{DeadLetter, DeadLetters, JobPosition, QueueJob};
+use crate::terminal::cells::{excerpt, time_text};
 use crate::terminal::output::{Failure, print, print_table, shown};
 use crate::terminal::progress::Progress;
 

@@ -1,22 +1,17 @@
 //! A dead letter's origin, and the record that it stands for.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::time::Duration;
 
 use synod_client::admin::Admin;
 use synod_client::cluster::{Isolation, TopicPartition};
-use synod_client::consumer::{Consumer, ConsumerConfig, ConsumerRecord, OffsetReset, Start};
+use synod_client::consumer::{ConsumerRecord, Start};
 use synod_client::producer::ProducerRecord;
 use synod_wire::jobs::{ADDRESS, DEAD_LETTER_PREFIX, Queue};
 use synod_wire::partition_for_key;
 use synod_wire::schedule::{DELAY, DELIVER_AT, SCHEDULE_ID};
 
+use crate::inspection::reading::{POLL_TIMEOUT, consumer};
 use crate::terminal::output::Failure;
-
-/// Records of one poll, and so dead letters in one transaction.
-const POLL_RECORDS: usize = 200;
-
-pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Headers that a redriven job loses. Its delay has passed, and it gets a new address.
 const DROPPED_HEADERS: [&str; 4] = [DELAY, DELIVER_AT, SCHEDULE_ID, ADDRESS];
@@ -133,23 +128,6 @@ impl Originals {
         }
         Ok(self.originals.iter().find(|it| is_wanted(it)))
     }
-}
-
-pub(super) async fn consumer(
-    admin: &Admin,
-    partition: &TopicPartition,
-    start: Start,
-    isolation: Isolation,
-) -> Result<Consumer, Failure> {
-    let cluster = admin.cluster();
-    let config = ConsumerConfig::default()
-        .isolation(isolation)
-        .offset_reset(OffsetReset::Beginning)
-        .max_poll_records(POLL_RECORDS)
-        .retry_timeout(Some(cluster.config().operation_timeout));
-    let mut consumer = Consumer::new(cluster.clone(), config)?;
-    consumer.assign([(partition.clone(), start)]).await?;
-    Ok(consumer)
 }
 
 #[cfg(test)]

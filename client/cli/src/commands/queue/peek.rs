@@ -4,26 +4,23 @@ use std::ops::Range;
 
 use clap::Args;
 use futures_util::stream::{self, StreamExt};
-use jiff::Timestamp;
 use synod_client::admin::Admin;
 use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
 use synod_client::consumer::{ConsumerRecord, Start};
 use synod_wire::jobs::{ADDRESS, Command, Queue};
 
 use super::configure::definition;
-use super::letter::{POLL_TIMEOUT, consumer};
 use super::settings::ISOLATION;
 use super::topics;
 use crate::access::admin_args::AdminArgs;
 use crate::arguments::complete;
+use crate::inspection::reading::{POLL_TIMEOUT, consumer};
 use crate::reports::QueueJob;
+use crate::terminal::cells::{excerpt, time_text};
 use crate::terminal::output::{Failure, print_table, shown};
 
 /// Partitions that are read at once.
 const CONCURRENCY: usize = 4;
-
-/// Characters of a key or a value that the table shows.
-const SHOWN_LENGTH: usize = 80;
 
 /// Arguments of `queue peek`.
 #[derive(Debug, Args)]
@@ -157,14 +154,4 @@ fn row(record: &ConsumerRecord) -> [String; 6] {
         shown(record.key.as_deref().map(excerpt)),
         shown(record.value.as_deref().map(excerpt)),
     ]
-}
-
-pub(super) fn time_text(ms: i64) -> Option<String> {
-    Timestamp::from_millisecond(ms).ok().map(|time| format!("{time:.0}"))
-}
-
-pub(super) fn excerpt(bytes: &[u8]) -> String {
-    let text = String::from_utf8_lossy(bytes);
-    let more = if text.chars().nth(SHOWN_LENGTH).is_some() { "…" } else { "" };
-    String::from_iter(text.chars().take(SHOWN_LENGTH)) + more
 }

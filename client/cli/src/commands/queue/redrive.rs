@@ -17,11 +17,12 @@ use synod_wire::ErrorCode;
 use synod_wire::security::Escaped;
 
 use super::filter::LetterFilter;
-use super::letter::{Origin, Originals, POLL_TIMEOUT, consumer, fingerprint, origin};
+use super::letter::{Origin, Originals, fingerprint, origin};
 use super::pending::{PendingLetters, progress_id};
 use super::redrive_args::{DiscardArgs, RedriveArgs, RetryArgs};
 use super::topics;
 use crate::commands::group;
+use crate::inspection::reading::{POLL_TIMEOUT, consumer};
 use crate::reports::RedriveCounts;
 use crate::terminal::amounts::counted;
 use crate::terminal::output::{Failure, complain, print};

@@ -5,6 +5,7 @@ use clap::Args;
 use super::filter::LetterFilter;
 use crate::access::admin_args::AdminArgs;
 use crate::arguments::complete;
+use crate::arguments::offset_argument::parse_position;
 
 /// Arguments of `queue redrive`.
 #[derive(Debug, Args)]
@@ -81,9 +82,4 @@ pub struct DiscardArgs {
     pub(super) yes: bool,
     #[command(flatten)]
     pub(super) admin: AdminArgs,
-}
-
-fn parse_position(text: &str) -> Result<(i32, i64), &'static str> {
-    let (partition, offset) = text.split_once(':').unwrap_or(("0", text));
-    partition.parse().ok().zip(offset.parse().ok()).ok_or("expected an offset such as 17 or 2:17")
 }

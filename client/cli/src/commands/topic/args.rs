@@ -39,6 +39,10 @@ pub enum TopicCommand {
     Purge(PurgeArgs),
     /// Delete the records before an offset
     Trim(TrimArgs),
+    /// List the records that a scheduled topic holds, those that are due first
+    Pending(super::scheduled::PendingArgs),
+    /// Cancel a pending record of a scheduled topic
+    Cancel(super::scheduled::CancelArgs),
     /// Create and update topics from a file, after showing the changes for confirmation
     Apply(ApplyArgs),
     /// Produce records; the same as synod produce

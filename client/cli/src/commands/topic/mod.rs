@@ -4,33 +4,31 @@ pub(crate) mod alter;
 pub(crate) mod apply;
 pub(crate) mod args;
 pub(crate) mod deleted;
+pub(crate) mod scheduled;
 mod trim;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use args::{
-    AddPartitionsArgs, CreateArgs, DeleteArgs, DescribeArgs, ListArgs, TopicCommand, TrimArgs,
-};
+use args::{AddPartitionsArgs, CreateArgs, DeleteArgs, DescribeArgs, ListArgs, TopicCommand};
 use serde::Serialize;
 use synod_client::Error;
 use synod_client::admin::{Admin, ConfigEntry, ConfigResource, ConfigSource, NewTopic};
 use synod_client::cluster::{
     FoundOffset, Isolation, OffsetSpec, Partition, PerPartition, Topic, TopicPartition,
 };
-use synod_client::consumer::{self, Start};
 use synod_wire::ErrorCode;
 
 use super::{consume, produce, reassignments};
+use crate::arguments::schedule;
 use crate::arguments::topic_names::{self, Patterns, suggesting};
-use crate::arguments::{offset_argument, schedule, time};
 use crate::inspection::features::TopicFeatures;
 use crate::inspection::sizes::TotalSizes;
 use crate::reports::{DescribedConfig, DescribedPartition, DescribedTopic, ListedTopic};
-use crate::terminal::amounts::{bytes, counted};
+use crate::terminal::amounts::bytes;
 use crate::terminal::each::{Outcome, for_each};
-use crate::terminal::output::{Failure, all_well, complain, print, print_table, shown, warn};
+use crate::terminal::output::{Failure, complain, print, print_table, shown, warn};
 use crate::terminal::prompt;
 
 pub(crate) async fn run(command: TopicCommand) -> Result<(), Failure> {
@@ -46,6 +44,8 @@ pub(crate) async fn run(command: TopicCommand) -> Result<(), Failure> {
         TopicCommand::Undelete(args) => deleted::undelete(args).await,
         TopicCommand::Purge(args) => deleted::purge(args).await,
         TopicCommand::Trim(args) => trim::run(args).await,
+        TopicCommand::Pending(args) => Box::pin(scheduled::list(args)).await,
+        TopicCommand::Cancel(args) => Box::pin(scheduled::cancel_one(args)).await,
         TopicCommand::Apply(args) => apply::run(args).await,
         TopicCommand::Produce(args) => produce::run(args).await,
         TopicCommand::Consume(args) => consume::run(args).await,
