@@ -68,6 +68,7 @@ pub mod denial;
 pub mod duration;
 pub mod field;
 pub mod health;
+pub mod job_id;
 pub mod jobs;
 pub mod messages;
 pub mod mirror;

@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use synod_cluster::controller::queues::{MoveRequest, QueueRequest};
 use synod_cluster::metadata::queue::{MoveStatus, MoveTask};
+use synod_wire::job_id::{self, JobId};
 use synod_wire::jobs::{
     DEAD_LETTER_PREFIX, Each, Job, JobError, JobFuture, Jobs, NewJob, Outcome, Queue,
     ReceiveOptions, Sent,
@@ -18,7 +19,7 @@ use synod_wire::queues::is_fifo;
 use synod_wire::schedule::{DELAY, DELIVER_AT, SCHEDULE_ID};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::ids::{JOB_ID, random, uuid};
+use super::ids::random;
 use super::session::{Interface, Session, Shared};
 use crate::api::queues::definitions::submit;
 use crate::api::queues::target::{CONSUME, SEND};
@@ -34,8 +35,14 @@ const BATCH_COUNT: u64 = 100;
 const LOCK_MS: u64 = 30_000;
 
 /// Headers that belong to a message's earlier life. As in SQS, it gets a new id and a new age.
-const DROPPED_HEADERS: [&str; 6] =
-    [JOB_ID, "synod-sqs-sent", synod_wire::jobs::DEDUPLICATION_ID, DELAY, DELIVER_AT, SCHEDULE_ID];
+const DROPPED_HEADERS: [&str; 6] = [
+    job_id::HEADER,
+    "synod-sqs-sent",
+    synod_wire::jobs::DEDUPLICATION_ID,
+    DELAY,
+    DELIVER_AT,
+    SCHEDULE_ID,
+];
 
 impl Session {
     /// Starts a task, and returns its id.
@@ -63,7 +70,7 @@ impl Session {
             self.adopt(&queue).await?;
             let counts = self.counts(source).await?;
             let task = MoveTask {
-                id: uuid(random()?),
+                id: JobId::new(random()?).to_string(),
                 destination: destination.map(Into::into),
                 rate,
                 user: self.context.user().into(),

@@ -149,7 +149,13 @@ fn jobs_of(key: PartitionKey, Acquired { batches, ranges, receipt_key }: Acquire
         let delivery_count =
             ranges.iter().find(|range| range.offsets.contains(&offset))?.delivery_count;
         let receipt = encode_receipt(partition, receipt_key.sign(offset, delivery_count));
-        Some(Job { id: id_of(key, &record), receipt, delivery_count, partition, record })
+        Some(Job {
+            id: id_of(key, &record).to_string(),
+            receipt,
+            delivery_count,
+            partition,
+            record,
+        })
     });
     jobs.collect()
 }

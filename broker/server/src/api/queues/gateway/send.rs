@@ -9,6 +9,7 @@ use synod_cluster::security::QuotaKey;
 use synod_log::key::PartitionKey;
 use synod_replica::partition::ScheduleHeaders;
 use synod_wire::batch::{Batch, BatchBuilder, Compression, HEADER_SIZE, ProducerStamp};
+use synod_wire::job_id::{self, JobId};
 use synod_wire::jobs::{
     ADDRESS, DEDUPLICATION_ID, Each, JobError, NewJob, Queue, Sent, delay_topic,
 };
@@ -17,7 +18,7 @@ use synod_wire::{ErrorCode, Str, partition_for_key};
 use tokio::sync::oneshot;
 
 use super::appender::record_of;
-use super::ids::{JOB_ID, id_at, random, uuid};
+use super::ids::{id_at, random};
 use super::session::Session;
 use crate::api::configs::copy_permissions::check_targets;
 use crate::api::queues::definitions::submit;
@@ -73,7 +74,7 @@ impl Session {
             let sent = async {
                 let (id, key, offset) = pending?;
                 let offset = offset.await.map_err(unavailable)??;
-                Ok(Sent { id: id.unwrap_or_else(|| id_at(key, offset)), offset })
+                Ok(Sent { id: id.unwrap_or_else(|| id_at(key, offset)).to_string(), offset })
             };
             results.push(sent.await);
         }
@@ -155,8 +156,8 @@ fn prepare(
     job: &mut NewJob,
     queue: &Queue,
     config: &TopicConfig,
-) -> Result<Option<String>, JobError> {
-    let id = is_scheduled(job).then(random).transpose()?.map(uuid);
+) -> Result<Option<JobId>, JobError> {
+    let id = is_scheduled(job).then(random).transpose()?.map(JobId::new);
     job.headers.retain(|(name, _)| *name != ADDRESS);
     let mut add_header =
         |name, value: String| job.headers.push((Str::from_static(name), Some(value.into())));
@@ -165,7 +166,7 @@ fn prepare(
         add_header(DEDUPLICATION_ID, scoped_id(queue, id));
     }
     if let Some(id) = &id {
-        add_header(JOB_ID, id.clone());
+        add_header(job_id::HEADER, id.to_string());
     }
     if job.delay_ms > 0 {
         add_header(DELAY, format!("{}ms", job.delay_ms));
