@@ -166,13 +166,17 @@ pub enum Change {
     },
     /// Counts the records before this offset as expired, unless they are locked or dead letters.
     Expire(u64),
+    /// Finishes a record unless it is locked. This and the next need cluster version 10.
+    Cancel(u64),
+    /// Ends a record's backoff.
+    MakeDue(u64),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Updated {
     /// For [`Change::Settle`].
     pub results: Vec<Result<(), ReceiptError>>,
-    /// For [`Change::Finish`].
+    /// For [`Change::Finish`] and [`Change::Cancel`].
     pub finished_count: u64,
 }
 

@@ -101,6 +101,7 @@ impl Archiver {
         }
         let Some(letters) = &settings.share.dead_letters else {
             // The group has no dead-letter topic any more.
+            records.errors.retain(|offset, _| records.archiving.get(*offset).is_none());
             records.archiving.remove(&(0..u64::MAX));
             records.is_dirty = true;
             return *self = Archiver::default();

@@ -159,7 +159,6 @@ impl Records {
         put(out, members.len() as u64);
         members.into_iter().for_each(|member| put_text(out, member));
         let errors = self.errors.range(offsets.clone());
-        let errors = errors.filter(|(offset, _)| self.archiving.get(**offset).is_some());
         put(out, errors.clone().count() as u64);
         for (offset, error) in errors {
             put(out, offset - offsets.start);

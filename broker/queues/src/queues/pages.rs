@@ -117,7 +117,7 @@ impl Records {
         let mut start = offsets.start;
         let mut size = 0;
         for (offset, range_size) in ranges {
-            if size >= page_size {
+            if size >= page_size && offset > start {
                 pages.push(start..offset);
                 start = offset;
                 size = 0;
@@ -135,13 +135,18 @@ impl Records {
         })
     }
 
-    /// The first offset and the estimated size of each range, in no order.
+    /// The first offset and the estimated size of each range and error, in no order.
     fn sizes(&self, offsets: Range<u64>) -> impl Iterator<Item = (u64, usize)> {
         let plain = self.available.within(offsets.clone()).map(|(it, _)| (it.start, PLAIN_SIZE));
         let acquired = self.acquired.within(offsets.clone()).map(|(it, _)| it.start);
         let retrying = self.retrying.within(offsets.clone()).map(|(it, _)| it.start);
-        let archiving = self.archiving.within(offsets).map(|(it, _)| it.start);
-        plain.chain(acquired.chain(retrying).chain(archiving).map(|start| (start, TIMED_SIZE)))
+        let archiving = self.archiving.within(offsets.clone()).map(|(it, _)| it.start);
+        let errors =
+            self.errors.range(offsets.start..).take_while(move |(it, _)| **it < offsets.end);
+        let errors = errors.map(|(offset, error)| (*offset, error.len()));
+        plain
+            .chain(errors)
+            .chain(acquired.chain(retrying).chain(archiving).map(|start| (start, TIMED_SIZE)))
     }
 }
 

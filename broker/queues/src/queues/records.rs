@@ -24,7 +24,7 @@ use super::timers::Timers;
 /// Least time between two searches for expired locks and due retries.
 const TIMER_INTERVAL_MS: u64 = 10;
 
-/// Most errors of jobs that are kept for their dead letters, and the bytes of one.
+/// Most errors of jobs that are kept, and the bytes of one.
 const MAX_ERRORS: usize = 256;
 const ERROR_SIZE: usize = 1024;
 
@@ -107,7 +107,7 @@ pub(super) struct Records {
     pub(super) dead_count: u64,
     /// Unfinished records that were deleted from the log, or were too old to deliver.
     pub(super) expired_count: u64,
-    /// The errors that workers have reported, by offset.
+    /// The last errors that workers have reported for unfinished records, by offset.
     pub(super) errors: BTreeMap<u64, Box<str>>,
     /// Set by the first receive.
     pub(super) receipt_key: Option<ReceiptKey>,
@@ -210,6 +210,12 @@ impl Records {
 
     /// Ends records that were taken out of their map.
     pub(super) fn finish(&mut self, offsets: Range<u64>) {
+        if !self.errors.is_empty() {
+            let reported = self.errors.range(offsets.clone()).map(|(offset, _)| *offset);
+            for offset in Vec::from_iter(reported.filter(|it| self.archiving.get(*it).is_none())) {
+                self.errors.remove(&offset);
+            }
+        }
         self.ended.push(offsets);
         self.is_dirty = true;
     }
@@ -238,14 +244,16 @@ impl Records {
         self.timers = Timers::new(expiries.chain(retries));
     }
 
-    /// Keeps the start of a job's error, in case that the job becomes a dead letter.
+    /// Keeps the start of a job's error. That of the oldest job gives way, unless it is dead.
     pub(super) fn note_error(&mut self, offset: u64, error: &str) {
         let end = (0..=ERROR_SIZE).rfind(|it| error.is_char_boundary(*it)).unwrap_or(0);
-        if self.errors.len() >= MAX_ERRORS {
+        if self.errors.len() >= MAX_ERRORS && !self.errors.contains_key(&offset) {
             let mut offsets = self.errors.keys().copied();
             let Some(other) = offsets.find(|it| self.archiving.get(*it).is_none()) else { return };
             self.errors.remove(&other);
+            self.available.changes.note(&(other..other + 1));
         }
+        self.available.changes.note(&(offset..offset + 1));
         self.errors.insert(offset, error[..end].into());
     }
 
@@ -317,6 +325,13 @@ impl Records {
         let count = attempts.count.saturating_sub(1);
         self.make_available(offsets, Attempts { count, ..attempts });
         self.is_dirty = true;
+    }
+
+    /// Ends a record's backoff, if it has one.
+    pub(super) fn make_due(&mut self, offset: u64) {
+        if let Some((offsets, retry)) = self.retrying.pop(offset..offset + 1) {
+            self.make_available(offsets, retry.attempts);
+        }
     }
 
     fn make_available(&mut self, offsets: Range<u64>, attempts: Attempts) {

@@ -262,8 +262,9 @@ impl SharePartition {
     fn load(&mut self, read: &StateRead, step: &mut Step<'_>) {
         self.store.adopt(read);
         let Some(state) = &read.state else {
-            let is_finish =
-                |it: &Action| matches!(it, Action::Update { change: Change::Finish(_), .. });
+            let is_finish = |it: &Action| {
+                matches!(it, Action::Update { change: Change::Finish(_) | Change::Cancel(_), .. })
+            };
             return match self.settings.share.offset_reset {
                 _ if self.deferred.iter().any(|it| is_finish(&it.1)) => {
                     self.begin(step.log.start())

@@ -19,7 +19,7 @@ pub(super) struct Changes {
 }
 
 impl Changes {
-    fn note(&mut self, offsets: &Range<u64>) {
+    pub(super) fn note(&mut self, offsets: &Range<u64>) {
         let end = offsets.end.min(self.paged_end);
         match self.offsets.last_mut() {
             _ if offsets.start >= end => {}

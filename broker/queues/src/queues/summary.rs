@@ -5,13 +5,14 @@ use std::ops::Range;
 
 use synod_cluster::state_log::Now;
 use synod_groups::groups::partition_state::PartitionState;
+use synod_wire::jobs::{JobProgress, JobState};
 
-use super::records::Records;
+use super::records::{Holder, Records};
 
 #[derive(Debug)]
 pub struct Summary {
     records: Records,
-    now_ms: u64,
+    now: Now,
 }
 
 impl Summary {
@@ -20,7 +21,38 @@ impl Summary {
         let (mut records, _) = Records::decode(state.start_offset, &state.data, now)?;
         records.expired_count += records.skip(&(0..log.start));
         records.extend(log.end.max(records.end));
-        Some(Summary { records, now_ms: now.mono_ms })
+        Some(Summary { records, now })
+    }
+
+    /// Where the record at this offset stands.
+    pub fn progress(&self, offset: u64) -> JobProgress {
+        let records = &self.records;
+        let mut worker = None;
+        let (state, count, until_ms) = if let Some(lock) = records.acquired.get(offset) {
+            if let Holder::Member(member, _) = &lock.holder {
+                worker = Some(member.to_string());
+            }
+            (JobState::Running, lock.attempts.count, Some(lock.expiry_ms))
+        } else if let Some(retry) = records.retrying.get(offset) {
+            (JobState::Retrying, retry.attempts.count, Some(retry.due_ms))
+        } else if let Some(attempts) = records.available.get(offset) {
+            (JobState::Waiting, attempts.count, None)
+        } else if let Some(failure) = records.archiving.get(offset) {
+            (JobState::Dead, failure.delivery_count, None)
+        } else {
+            return JobProgress::default();
+        };
+        let (attempts, error) = (Some(count), records.errors.get(&offset).map(ToString::to_string));
+        match until_ms.map(|until_ms| until_ms.saturating_sub(self.now.mono_ms)) {
+            // No leader has noticed yet.
+            Some(0) => {
+                JobProgress { state: JobState::Waiting, attempts, error, ..JobProgress::default() }
+            }
+            left_ms => {
+                let until_ms = left_ms.map(|ms| self.now.wall_ms.saturating_add_unsigned(ms));
+                JobProgress { state, attempts, until_ms, worker, error }
+            }
+        }
     }
 
     /// The records that were deleted or too old before they were finished, since the last reset.
@@ -32,13 +64,14 @@ impl Summary {
     pub fn hidden_count(&self) -> u64 {
         let locks = self.records.acquired.iter().map(|(offsets, it)| (offsets, it.expiry_ms));
         let retries = self.records.retrying.iter().map(|(offsets, it)| (offsets, it.due_ms));
-        let hidden = locks.chain(retries).filter(|(_, end_ms)| *end_ms > self.now_ms);
+        let hidden = locks.chain(retries).filter(|(_, end_ms)| *end_ms > self.now.mono_ms);
         hidden.map(|(offsets, _)| offsets.end - offsets.start).sum()
     }
 
     /// The records that a worker holds.
     pub fn locked_count(&self) -> u64 {
-        let locks = self.records.acquired.iter().filter(|(_, lock)| lock.expiry_ms > self.now_ms);
+        let locks =
+            self.records.acquired.iter().filter(|(_, lock)| lock.expiry_ms > self.now.mono_ms);
         locks.map(|(offsets, _)| offsets.end - offsets.start).sum()
     }
 

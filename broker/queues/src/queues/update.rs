@@ -1,5 +1,6 @@
 //! Applies the changes that workers and operators request.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use synod_cluster::kafka_config::ShareSettings;
@@ -32,10 +33,15 @@ impl Queue {
                     |(receipt, outcome)| records.settle(receipt, &outcome, settings, now_ms);
                 updated.results = outcomes.into_iter().map(settle).collect();
             }
+            Change::Finish(Range { start: 1.., .. }) | Change::Cancel(_)
+                if records.available.range_count() >= MAX_AVAILABLE_RANGES =>
+            {
+                return Err(QueueError::InvalidRequest);
+            }
+            Change::Cancel(offset) | Change::MakeDue(offset) if offset >= step.high_watermark => {}
+            Change::Cancel(offset) => updated.finished_count = records.skip(&(offset..offset + 1)),
+            Change::MakeDue(offset) => records.make_due(offset),
             Change::Finish(offsets) => {
-                if offsets.start > 0 && records.available.range_count() >= MAX_AVAILABLE_RANGES {
-                    return Err(QueueError::InvalidRequest);
-                }
                 let end = offsets.end.min(step.high_watermark);
                 updated.finished_count = records.discard(&(offsets.start.min(end)..end));
             }

@@ -171,10 +171,13 @@ static OPERATIONS: &[Operation] = operations! {
     }
     commands::handle {
         "list_unfinished": Resources, Reads, Audit::None;
+        "describe_jobs": Resources, Reads, Audit::None;
         "list_scheduled": Resources, Reads, Audit::None;
         "find_scheduled": Resources, Reads, Audit::None;
         "acknowledge_jobs": Resources, Changes, Audit::None;
         "note_job_error": Resources, Changes, Audit::None;
+        "run_job": Resources, Changes, Audit::None;
+        "cancel_job": Resources, Changes, Audit::Outcome;
         "finish_jobs": Resources, Changes, Audit::Outcome;
         "purge_queue": Resources, Changes, Audit::Outcome;
     }

@@ -211,17 +211,55 @@ pub enum Command {
     PurgeQueue { queue: Queue },
     /// Responds with the ranges of offsets that are not finished.
     ListUnfinished { queue: Queue, partition: u32 },
+    /// Responds with a [`JobProgress`] for each offset.
+    DescribeJobs { queue: Queue, partition: u32, offsets: Vec<u64> },
+    /// Finishes a job unless a worker holds it. Responds whether it has done that.
+    CancelJob { queue: Queue, partition: u32, offset: u64 },
+    /// Ends a job's backoff.
+    RunJob { queue: Queue, partition: u32, offset: u64 },
     /// Finishes records without a delivery, and responds with their number.
     FinishJobs { queue: Queue, partition: u32, offsets: Range<u64> },
     /// Acknowledges for a member whose session has ended. A batch has its first offset, its last
     /// offset and its type.
     AcknowledgeJobs { queue: Queue, partition: u32, member: String, batches: Vec<(i64, i64, i8)> },
-    /// Notes why a locked job has failed, for its dead letter.
+    /// Notes why a locked job has failed.
     NoteJobError { queue: Queue, partition: u32, offset: u64, error: String },
     /// Responds with the partitions in which a schedule id is pending.
     FindScheduled { topic: String, id: Vec<u8> },
     /// Responds with a [`Schedule`].
     ListScheduled { topic: String, selection: Selection },
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum JobState {
+    Delayed,
+    Waiting,
+    Running,
+    Retrying,
+    Dead,
+    /// Accepted, cancelled or expired, or a dead letter that is no longer pending.
+    #[default]
+    Finished,
+}
+
+impl JobState {
+    pub fn name(self) -> &'static str {
+        ["delayed", "waiting", "running", "retrying", "dead", "finished"][self as usize]
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobProgress {
+    pub state: JobState,
+    /// Its deliveries so far. Unknown once it is finished.
+    pub attempts: Option<u16>,
+    /// When its delay, its lock or its backoff ends.
+    pub until_ms: Option<i64>,
+    /// The member that holds it. A worker without a session has no name.
+    pub worker: Option<String>,
+    /// The last one that a worker has reported.
+    pub error: Option<String>,
 }
 
 /// Pending records of a scheduled topic. The encoding is part of the protocol between brokers.

@@ -8,7 +8,7 @@ use synod_replica::calls::Trim;
 use synod_wire::jobs::{Command, JobError, Purged, Queue};
 use synod_wire::{ErrorCode, RequestHeader};
 
-use super::target::{CONSUME, DISCARD, INSPECT, open, partitions};
+use super::target::{CONSUME, DISCARD, INSPECT, PEEK, check_version, open, partitions};
 use super::{expiry, leader, scheduled};
 use crate::api::deletion_log::Requester;
 use crate::api::operations::{Request, Response};
@@ -45,6 +45,26 @@ async fn run(
             expiry::expire(broker, &queue.group, key).await?;
             let summary = leader::summary(broker, &queue.group, key).await?;
             Ok(json!(summary.unfinished()))
+        }
+        Command::DescribeJobs { queue, partition, offsets } => {
+            let key = partition_of(context, &queue, partition, PEEK)?;
+            expiry::expire(broker, &queue.group, key).await?;
+            let summary = leader::summary(broker, &queue.group, key).await?;
+            Ok(offsets.into_iter().map(|offset| json!(summary.progress(offset))).collect())
+        }
+        Command::CancelJob { queue, partition, offset } => {
+            let key = partition_of(context, &queue, partition, DISCARD)?;
+            check_version(context)?;
+            let detail = format!("{}-{partition}, offset {offset}", queue.topic);
+            let logged = Requester(context, header).begin("job removal", &queue.group).of(detail);
+            let finished_count = update(broker, &queue, key, Change::Cancel(offset)).await?;
+            logged.finish(ErrorCode::NONE);
+            Ok((finished_count > 0).into())
+        }
+        Command::RunJob { queue, partition, offset } => {
+            let key = partition_of(context, &queue, partition, CONSUME)?;
+            check_version(context)?;
+            update(broker, &queue, key, Change::MakeDue(offset)).await.map(|_| Value::Null)
         }
         Command::FinishJobs { queue, partition, offsets } => {
             let key = partition_of(context, &queue, partition, DISCARD)?;

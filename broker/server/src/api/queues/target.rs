@@ -15,6 +15,8 @@ use crate::context::{Context, Rights};
 
 pub(crate) const FIND: Rights = &[(Describe, Topic)];
 pub(crate) const INSPECT: Rights = &[(Describe, Topic), (Describe, Group)];
+/// The error of a job may quote its record.
+pub(crate) const PEEK: Rights = &[(Read, Topic), (Describe, Group)];
 pub(crate) const SEND: Rights = &[(Write, Topic)];
 pub(crate) const CONSUME: Rights = &[(Read, Topic), (Read, Group)];
 pub(crate) const DISCARD: Rights = &[(Delete, Topic), (Read, Group)];
