@@ -65,6 +65,7 @@ pub use inspection::features::TopicFeatures;
 pub use registry::EncodeOptions;
 pub use synod_client::text_of_file;
 
+pub use terminal::cells::summary;
 use terminal::output;
 pub use terminal::output::escaped_json;
 pub use terminal::{amounts, progress};

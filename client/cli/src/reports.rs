@@ -10,6 +10,7 @@ use synod_client::admin::{
     Outlook, QuotaEntity, RegisteredBroker, ReplicaCompaction, ScheduleStatus,
 };
 use synod_client::consumer::ConsumerRecord;
+use synod_wire::jobs::JobProgress;
 
 /// A topic in `topic list`.
 #[derive(Debug, Serialize)]
@@ -161,7 +162,27 @@ pub struct QueuePartition {
     pub error: Option<String>,
 }
 
-/// Where a job is, as the result of `queue send`. A delayed job is in the topic for those.
+/// The result of `queue send`.
+#[derive(Debug, Serialize)]
+pub struct SentJob {
+    pub id: String,
+    #[serde(flatten)]
+    pub position: JobPosition,
+}
+
+/// A job in `queue peek` and `queue job`.
+#[derive(Debug, Serialize)]
+pub struct DescribedJob {
+    #[serde(flatten)]
+    pub record: QueueJob,
+    pub id: String,
+    /// `None` with Apache Kafka.
+    #[serde(flatten)]
+    pub progress: Option<JobProgress>,
+    pub dead_letter: Option<JobPosition>,
+}
+
+/// Where a job is. A delayed job is in the topic for those.
 #[derive(Debug, Serialize)]
 pub struct JobPosition {
     pub topic: String,

@@ -67,6 +67,10 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     endpoint("POST", "/queues/{queue}/resume", "queue resume", "[Outcome]"),
     endpoint("POST", "/queues/{queue}/undelete", "queue undelete", "[Outcome]"),
     endpoint("POST", "/queues/{queue}/reset", "queue reset", "[ResetOffset]"),
+    endpoint("GET", "/queues/{queue}/jobs", "queue peek", "[DescribedJob]"),
+    endpoint("GET", "/queues/{queue}/jobs/{job}", "queue job", "DescribedJob"),
+    endpoint("POST", "/queues/{queue}/jobs/{job}/cancel", "queue cancel", "DescribedJob"),
+    endpoint("POST", "/queues/{queue}/jobs/{job}/run", "queue run", "DescribedJob"),
     endpoint("GET", "/queues/{queue}/dead", "queue dead", "DeadLetters"),
     endpoint("POST", "/queues/{queue}/redrive", "queue redrive", "Redrive"),
     endpoint("POST", "/queues/{queue}/retry", "queue retry", "Redrive"),
@@ -160,10 +164,9 @@ mod tests {
     use super::*;
 
     /// The commands that the console runs and the API does not, each with the reason.
-    const WITHOUT_ENDPOINT: [(&str, &str); 10] = [
+    const WITHOUT_ENDPOINT: [(&str, &str); 9] = [
         ("kv quota", "quotas are keys of the store, which /keys reads and writes"),
         ("mirror check", "PUT /mirrors/{mirror} makes the same checks"),
-        ("queue peek", "GET /topics/{topic}/records reads jobs without locking them"),
         ("queue send", "POST /queues/{queue}/send takes a body of any type"),
         ("schema config", REGISTRY),
         ("schema delete", REGISTRY),

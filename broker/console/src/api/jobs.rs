@@ -35,7 +35,8 @@ const TOPIC: [&str; 3] =
 const RECEIPT: [&str; 3] = ["receipt", "[string]", "Up to 100 receipts; each is applied alone"];
 const LOCK: [&str; 3] =
     ["lock", "string", "Lock for this long, up to 12h [default: the queue's lock duration]"];
-const ERROR: [&str; 3] = ["error", "string", "Put this text into the job's dead letter"];
+const ERROR: [&str; 3] =
+    ["error", "string", "Keep this text as the job's last error, and for its dead letter"];
 
 pub(super) const ROUTES: [Route; 6] = [
     Route {

@@ -1,8 +1,8 @@
 //! The dead letters of a queue, and their redrive.
 
 use maud::{Markup, html};
-use synod_cli::CommandLine;
 use synod_cli::reports::{DeadLetter, DeadLetters, JobPosition, QueueJob};
+use synod_cli::{CommandLine, summary};
 
 use super::cells::{excerpt, record_link};
 use super::queues::{self, Tab};
@@ -112,7 +112,7 @@ fn row(request: &Request, id: &str, letter: &DeadLetter) -> Vec<Cell> {
         Cell::link(format::time(record.timestamp), own),
         excerpt(record.key.as_ref()),
         excerpt(record.value.as_ref()),
-        Cell::text(letter.short_reason().unwrap_or_default()),
+        Cell::text(letter.reason.as_deref().and_then(summary).unwrap_or_default()),
         Cell::number(letter.delivery_count),
         origin.unwrap_or_else(|| Cell::text("")),
         Cell::markup(actions),

@@ -41,7 +41,7 @@ const COMMANDS: [(Effect, &str); 3] = [
          kv locks,lease describe,lease list,queue describe,queue list,quota list,topic describe,\
          topic list,transaction describe,transaction list,user list,mirror status,backup list,\
          backup status,queue peek,schema list,schema show,schema versions,schema diff,\
-         queue dead,topic pending",
+         queue dead,topic pending,queue job",
     ),
     (
         Effect::Change,
@@ -49,7 +49,7 @@ const COMMANDS: [(Effect, &str); 3] = [
          kv quota,queue alter,queue create,quota set,topic alter,topic create,topic reassign,\
          user create,mirror alter,mirror check,mirror create,mirror pause,mirror resume,\
          topic undelete,queue undelete,queue retry,queue send,backup create,backup restore,\
-         schema config,queue pause,queue resume",
+         schema config,queue pause,queue resume,queue run",
     ),
     (
         Effect::Destructive,
@@ -58,7 +58,7 @@ const COMMANDS: [(Effect, &str); 3] = [
          queue delete,queue redrive,queue reset,quota delete,topic add-partitions,topic delete,\
          topic trim,transaction abort,user delete,mirror delete,mirror failover,mirror promote,\
          topic purge,queue purge,queue discard,backup cancel,backup delete,backup resume-retention,\
-         schema delete,topic cancel",
+         schema delete,topic cancel,queue cancel",
     ),
 ];
 

@@ -16,7 +16,7 @@ use crate::access::admin_args::AdminArgs;
 use crate::arguments::complete;
 use crate::inspection::reading::{POLL_TIMEOUT, consumer};
 use crate::reports::{DeadLetter, DeadLetters, JobPosition, QueueJob};
-use crate::terminal::cells::{excerpt, time_text};
+use crate::terminal::cells::{excerpt, summary, time_text};
 use crate::terminal::output::{Failure, print, print_table, shown};
 use crate::terminal::progress::Progress;
 
@@ -128,7 +128,7 @@ fn print_letters(DeadLetters { topics, count, letters }: &DeadLetters) -> Result
             shown(letter.delivery_count),
             shown(record.key.as_deref().map(excerpt)),
             shown(record.value.as_deref().map(excerpt)),
-            shown(letter.short_reason()),
+            shown(letter.reason.as_deref().and_then(summary)),
         ]
     };
     let rows = Vec::from_iter(letters.iter().map(row));
@@ -136,14 +136,4 @@ fn print_letters(DeadLetters { topics, count, letters }: &DeadLetters) -> Result
         print_table(["TOPIC", "POSITION", "DIED", "DELIVERIES", "KEY", "VALUE", "REASON"], &rows)?;
     }
     print(&format!("{} of {count} dead letters in {}\n", rows.len(), Escaped(&topics.join(", "))))
-}
-
-impl DeadLetter {
-    /// The reason on one line. A traceback has its cause in its first or its last line.
-    pub fn short_reason(&self) -> Option<String> {
-        let lines = self.reason.as_ref()?.lines().map(str::trim).filter(|line| !line.is_empty());
-        let mut lines = lines.map(|line| excerpt(line.as_bytes()));
-        let first = lines.next()?;
-        Some(lines.next_back().map_or(first.clone(), |last| format!("{first} … {last}")))
-    }
 }

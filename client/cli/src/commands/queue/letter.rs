@@ -26,6 +26,13 @@ pub(super) fn header<'a>(letter: &'a ConsumerRecord, field: &str) -> Option<&'a 
     std::str::from_utf8(value.as_ref()?).ok()
 }
 
+/// Whether a record is a job of this queue in `topic`, and not one that was sent to another queue.
+pub(super) fn is_for_queue(record: &ConsumerRecord, group: &str, topic: &str) -> bool {
+    let address = record.headers.iter().rfind(|(name, _)| *name == ADDRESS);
+    let queue = || Queue { group: group.into(), topic: topic.into() };
+    !address.and_then(|(_, value)| value.as_deref()).is_some_and(|address| queue().skips(address))
+}
+
 /// The job's own error, or else why the broker has given up on it.
 pub(super) fn reason(letter: &ConsumerRecord) -> Option<&str> {
     header(letter, "reason").or_else(|| header(letter, "message"))

@@ -16,8 +16,10 @@ mod redrive;
 mod redrive_args;
 mod report;
 mod reset;
+mod search;
 mod send;
 pub(crate) mod settings;
+mod single;
 mod topics;
 mod work;
 mod work_group;
@@ -47,6 +49,12 @@ pub enum QueueCommand {
     Send(send::SendArgs),
     /// Show the oldest unfinished jobs of a queue, without taking them
     Peek(peek::PeekArgs),
+    /// Show the state, attempts, worker and last error of one job
+    Job(single::JobArgs),
+    /// Cancel a job that is delayed, waiting or in its backoff
+    Cancel(Confirmable<single::JobArgs>),
+    /// End the delay or the backoff of a job, so that it runs now
+    Run(single::JobArgs),
     /// Run a command for each record of a queue
     Work(work::WorkArgs),
     /// List queues with their numbers of waiting, in-flight, retrying and dead records
@@ -88,6 +96,9 @@ pub(crate) async fn run(command: QueueCommand) -> Result<(), Failure> {
         QueueCommand::Resume(args) => configure::set_paused(args, false).await,
         QueueCommand::Send(args) => Box::pin(send::run(args)).await,
         QueueCommand::Peek(args) => Box::pin(peek::run(args)).await,
+        QueueCommand::Job(args) => Box::pin(single::show(args)).await,
+        QueueCommand::Cancel(args) => Box::pin(single::cancel(args)).await,
+        QueueCommand::Run(args) => Box::pin(single::run(args)).await,
         QueueCommand::Work(args) => Box::pin(work::run(args)).await,
         QueueCommand::List(args) => describe::list(args).await,
         QueueCommand::Describe(args) => describe::describe(args).await,

@@ -7,17 +7,19 @@ use futures_util::stream::{self, StreamExt};
 use synod_client::admin::Admin;
 use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
 use synod_client::consumer::{ConsumerRecord, Start};
-use synod_wire::jobs::{ADDRESS, Command, Queue};
+use synod_wire::jobs::{Command, Queue};
 
 use super::configure::definition;
+use super::letter::is_for_queue;
 use super::settings::ISOLATION;
+use super::single::add_progress;
 use super::topics;
 use crate::access::admin_args::AdminArgs;
 use crate::arguments::complete;
 use crate::inspection::reading::{POLL_TIMEOUT, consumer};
-use crate::reports::QueueJob;
-use crate::terminal::cells::{excerpt, time_text};
-use crate::terminal::output::{Failure, print_table, shown};
+use crate::reports::{DescribedJob, QueueJob};
+use crate::terminal::cells::{excerpt, summary, time_text};
+use crate::terminal::output::{Failure, complain, print_table, shown};
 
 /// Partitions that are read at once.
 const CONCURRENCY: usize = 4;
@@ -75,9 +77,30 @@ pub(super) async fn run(args: PeekArgs) -> Result<(), Failure> {
     while let Some(found) = reads.next().await {
         jobs = merge(jobs, found?, peek.count);
     }
-    args.admin.report(Vec::from_iter(jobs.into_iter().map(QueueJob)), |jobs| {
-        let rows = Vec::from_iter(jobs.iter().map(|QueueJob(record)| row(record)));
-        print_table(["TOPIC", "PARTITION", "OFFSET", "TIME", "KEY", "VALUE"], &rows)
+    let mut described = Vec::new();
+    for record in jobs {
+        described.push(DescribedJob::new(admin, record).await?);
+    }
+    if peek.lists_unfinished
+        && let Err(failure) = add_progress(admin, group, &mut described).await
+    {
+        complain(&format!("the states of the jobs are unknown: {}", failure.reason()));
+    }
+    args.admin.report(described, |jobs| {
+        let heading = [
+            "TOPIC",
+            "PARTITION",
+            "OFFSET",
+            "TIME",
+            "KEY",
+            "VALUE",
+            "STATE",
+            "ATTEMPTS",
+            "UNTIL",
+            "WORKER",
+            "ERROR",
+        ];
+        print_table(heading, &Vec::from_iter(jobs.iter().map(row)))
     })
 }
 
@@ -91,11 +114,8 @@ impl Peek<'_> {
         let Some(start) = start else { return Ok(Vec::new()) };
         let ranges = self.unfinished(&at, start).await?;
         let Some(first) = ranges.first() else { return Ok(Vec::new()) };
-        let queue = Queue { group: self.group.into(), topic: at.topic.to_string() };
         let is_unfinished = |record: &ConsumerRecord| {
-            let address = record.headers.iter().rfind(|(name, _)| *name == ADDRESS);
-            let address = address.and_then(|(_, value)| value.as_deref());
-            if self.is_queue && address.is_some_and(|address| queue.skips(address)) {
+            if self.is_queue && !is_for_queue(record, self.group, &at.topic) {
                 return false;
             }
             let index = ranges.partition_point(|range| range.end <= record.offset);
@@ -145,7 +165,8 @@ fn merge(a: Vec<ConsumerRecord>, b: Vec<ConsumerRecord>, count: usize) -> Vec<Co
     oldest.take(count).collect()
 }
 
-fn row(record: &ConsumerRecord) -> [String; 6] {
+fn row(DescribedJob { record: QueueJob(record), progress, .. }: &DescribedJob) -> [String; 11] {
+    let progress = progress.as_ref();
     [
         record.topic.to_string(),
         record.partition.to_string(),
@@ -153,5 +174,10 @@ fn row(record: &ConsumerRecord) -> [String; 6] {
         shown(time_text(record.timestamp)),
         shown(record.key.as_deref().map(excerpt)),
         shown(record.value.as_deref().map(excerpt)),
+        shown(progress.map(|it| it.state.name())),
+        shown(progress.and_then(|it| it.attempts)),
+        shown(progress.and_then(|it| time_text(it.until_ms?))),
+        shown(progress.and_then(|it| it.worker.as_ref())),
+        shown(progress.and_then(|it| summary(it.error.as_ref()?))),
     ]
 }

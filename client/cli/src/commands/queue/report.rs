@@ -42,7 +42,7 @@ pub(super) struct Reporter<'a> {
     pub(super) admin: &'a Admin,
     pub(super) consumer: &'a ShareConsumer,
     pub(super) group: &'a str,
-    /// Whether the cluster puts a job's error into its dead letter.
+    /// Whether the cluster keeps a job's error.
     pub(super) notes_errors: bool,
     /// Cleared by a denial, so that the audit log does not get one for each failed job.
     pub(super) reads_configs: &'a Cell<bool>,
@@ -91,11 +91,10 @@ impl Reporter<'_> {
         Ok(())
     }
 
-    /// Finds out what becomes of a failed job, and passes its error on if that may be a dead
-    /// letter.
+    /// Finds out what becomes of a failed job, and passes its error on.
     async fn prepare(self, record: &ShareRecord, ended: &Ended) -> Option<Next> {
         let next = self.next(record, ended.acknowledgement()).await;
-        if self.notes_errors && next.is_none_or(|it| it == Next::DeadLetter) {
+        if self.notes_errors && next != Some(Next::Dropped) {
             let note = Command::NoteJobError {
                 queue: Queue { group: self.group.into(), topic: record.topic.to_string() },
                 partition: record.partition.cast_unsigned(),

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use clap::Args;
 use synod_client::admin::Admin;
 use synod_client::producer::{Producer, ProducerConfig};
+use synod_wire::job_id::{self, JobId};
 use synod_wire::jobs::{ADDRESS, Queue};
 use synod_wire::security::Escaped;
 
@@ -18,7 +19,7 @@ use crate::arguments::schedule::{self, ScheduleArgs};
 use crate::records::input::MAX_RECORD_SIZE;
 use crate::records::json::Given;
 use crate::records::shape::{Shape, parse_header};
-use crate::reports::JobPosition;
+use crate::reports::{JobPosition, SentJob};
 use crate::terminal::embedded;
 use crate::terminal::output::{Failure, print};
 
@@ -56,12 +57,14 @@ pub(super) async fn run(args: SendArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
     let topic = choose_topic(&admin, &args.group, args.topic).await?;
     // A producer would create a deleted topic again.
-    admin.topic(&topic).await?;
+    let topic_id = admin.topic(&topic).await?.id;
     let value = args.value.map_or_else(read_value, |value| Ok(value.into_vec()))?;
+    let own_id = args.delay.is_some().then(random_id).transpose()?;
     let schedule = ScheduleArgs { delay: args.delay, at: None, schedule_id: None, cancel: false };
     let address = Queue { group: args.group.clone(), topic: topic.clone() }.address();
     let mut headers = Vec::from_iter(args.header.iter().map(|it| parse_header(it)));
     headers.extend(schedule.headers());
+    headers.extend(own_id.map(|id| (job_id::HEADER.into(), Some(id.to_string().into()))));
     headers.push((ADDRESS.into(), Some(address.into())));
     let shape = Shape {
         topic: schedule.topic(admin.cluster(), &topic).await?.into(),
@@ -75,14 +78,22 @@ pub(super) async fn run(args: SendArgs) -> Result<(), Failure> {
         .delivery_timeout(admin.cluster().config().operation_timeout);
     let record = shape.build(Given { value: Some(value.into()), ..Given::default() });
     let receipt = Producer::new(admin.cluster().clone(), config)?.write(record).await?;
-    let sent = JobPosition {
-        topic: receipt.topic.to_string(),
-        partition: receipt.partition,
-        offset: receipt.offset.unwrap_or_default(),
-    };
-    args.admin.report(sent, |JobPosition { topic, partition, offset }| {
-        print(&format!("sent the job to {}-{partition} at offset {offset}\n", Escaped(topic)))
+    let (partition, offset) = (receipt.partition, receipt.offset.unwrap_or_default());
+    let id = own_id
+        .unwrap_or_else(|| JobId::at(topic_id, partition.cast_unsigned(), offset.cast_unsigned()));
+    let position = JobPosition { topic: receipt.topic.to_string(), partition, offset };
+    args.admin.report(SentJob { id: id.to_string(), position }, |_| {
+        let topic = Escaped(&receipt.topic);
+        print(&format!(
+            "sent the job to {topic}-{partition} at offset {offset}, with the id {id}\n"
+        ))
     })
+}
+
+fn random_id() -> Result<JobId, Failure> {
+    let bits = ring::rand::generate(&ring::rand::SystemRandom::new());
+    let bits = bits.map_err(|_| Failure::failed("the system has no random numbers"))?;
+    Ok(JobId::new(u128::from_be_bytes(bits.expose())))
 }
 
 async fn choose_topic(
