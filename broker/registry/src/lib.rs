@@ -1,7 +1,7 @@
 //! The schema registry: a state machine on the log of one internal partition.
 //!
 //! ```text
-//! rest, validation, mirror     on any broker
+//! rest, validation, codec, mirror     on any broker
 //!          |
 //!        Client                calls the partition's leader, through a failover
 //!          |
@@ -14,6 +14,7 @@
 //! race. Like the rest of the broker's logic, this package has no runtime, clock or socket.
 
 mod client;
+mod codec;
 mod content;
 mod edit;
 mod errors;
@@ -30,6 +31,8 @@ mod tests;
 mod validation;
 
 pub use client::Client;
+pub use codec::Codec;
 pub use service::{Hub, kind};
 pub use synod_schemas::api::{ApiError, Command};
+pub use synod_schemas::{KEY_HEADER, VALUE_HEADER, split_with_header};
 pub use validation::{Report, Validator};

@@ -46,7 +46,8 @@ pub(crate) async fn send(call: &Call, input: Input, is_batch: bool) -> Result<Va
 
 pub(crate) async fn receive(call: &Call, input: Input) -> Result<Value> {
     let queue = input.queue()?;
-    let Defaults { is_fifo, wait, .. } = Defaults::of(&call.session.queue(&queue).await?);
+    let info = call.session.queue(&queue).await?;
+    let Defaults { is_fifo, wait, .. } = Defaults::of(&info);
     let count = within("MaxNumberOfMessages", input.max_number_of_messages, 1..=MAX_COUNT as u64)?;
     let attempt = input.receive_request_attempt_id.as_ref().filter(|_| is_fifo);
     let options = ReceiveOptions {
@@ -56,6 +57,7 @@ pub(crate) async fn receive(call: &Call, input: Input) -> Result<Value> {
         attempt_id: attempt
             .and_then(|id| u64::from_str_radix(&sha256(id.as_bytes())[..16], 16).ok()),
         takes_runs: is_fifo,
+        decodes: info.requires_schemas(),
     };
     let jobs = call.session.receive(&queue, options).await?;
     let arn = call.arn("");

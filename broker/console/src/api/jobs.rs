@@ -62,6 +62,7 @@ pub(super) const ROUTES: [Route; 6] = [
             ["count", "integer", "Return at most this many jobs, up to 100 [default: 1]"],
             ["wait", "string", "Wait this long for a job, up to 60s [default: 0]"],
             LOCK,
+            ["decode", "boolean", "Decode keys and values that have a schema to JSON"],
             TOPIC,
         ],
         response: "Jobs",
@@ -136,6 +137,14 @@ impl Fields {
         self.all(name).last()
     }
 
+    fn switch(&self, name: &str) -> Result<bool, Problem> {
+        match self.text(name).as_deref() {
+            None | Some("false") => Ok(false),
+            Some("" | "true") => Ok(true),
+            _ => Err(Problem::bad_request(format!("'{name}' must be true or false"))),
+        }
+    }
+
     fn ms(&self, name: &str, max_ms: u64) -> Result<Option<u64>, Problem> {
         let Some(text) = self.text(name) else { return Ok(None) };
         if name != "wait" {
@@ -198,6 +207,7 @@ pub(crate) async fn receive(request: Request) -> Result<Response, Problem> {
         wait_ms: fields.ms("wait", MAX_WAIT_MS)?.unwrap_or(0),
         attempt_id: None,
         takes_runs: false,
+        decodes: fields.switch("decode")?,
     };
     let (jobs, queue) = fields.open(&request)?;
     let received = jobs.receive(&queue, options).await?;

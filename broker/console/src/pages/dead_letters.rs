@@ -22,7 +22,7 @@ const TOPIC_LENGTH: usize = 249;
 
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let id = request.params().required("id")?;
-    let line = filtered("queue dead", &request)?.option("count", SHOWN_COUNT);
+    let line = filtered("queue dead", &request)?.option("count", SHOWN_COUNT).flag("decode");
     let view = View::<DeadLetters>::load(&request, line).await?;
     let DeadLetters { topics, count, letters } = &*view.report;
     let Some(topic) = topics.last() else {

@@ -95,6 +95,8 @@ pub struct ReceiveOptions {
     pub attempt_id: Option<u64>,
     /// In an ordered queue, a job may come with its successors. The worker keeps their order.
     pub takes_runs: bool,
+    /// Keys and values that name a schema become JSON.
+    pub decodes: bool,
 }
 
 /// A locked job.

@@ -17,7 +17,7 @@ const SHOWN_COUNT: usize = 20;
 
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let id = request.params().required("id")?;
-    let line = CommandLine::new("queue peek").arg(id).option("count", SHOWN_COUNT);
+    let line = CommandLine::new("queue peek").arg(id).option("count", SHOWN_COUNT).flag("decode");
     let view = View::<Vec<DescribedJob>>::load(&request, line).await?;
     let advice = html! { p { "Jobs are listed here until a worker has finished them." } };
     let columns = ["Sent", "Key", "Value", "State", "#Attempts", "Last error", ""];
@@ -110,6 +110,7 @@ pub(super) fn send_dialog(request: &Request, id: &str) -> Markup {
             (Field::new("key", "Key").placeholder("None").text())
             (Field::new("delay", "Delay").placeholder("None").hint("Such as 10m").text())
         }
+        (Field::new("encode", "Encode the JSON with the topic's schemas").checkbox())
         (Field::new("topic", "Topic").hint("Only if the queue has several").text())
     };
     let form = ui::form(request, link("queue-send", &[("id", id)]), "Send", fields);
@@ -122,6 +123,7 @@ pub(crate) async fn send(request: Request) -> Result<Response, Problem> {
     // Browsers send every line break of a form as CR LF.
     let value = form.raw("value").unwrap_or_default().replace("\r\n", "\n");
     let line = CommandLine::new("queue send").arg(id).arg(value);
+    let line = if form.flag("encode") { line.flag("encode") } else { line };
     let action = Action::new("Send job", with_options(line, form, &["key", "delay", "topic"]));
     action.run(&request, link("queue-jobs", &[("id", id)])).await
 }

@@ -8,6 +8,7 @@ use synod_client::cluster::{Isolation, TopicPartition};
 use synod_client::consumer::{ConsumerRecord, Start};
 use synod_wire::security::Escaped;
 
+use super::decode::DecodeOption;
 use super::filter::LetterFilter;
 use super::letter::{header, origin, reason};
 use super::pending::PendingLetters;
@@ -43,6 +44,8 @@ pub struct DeadArgs {
     #[arg(long, value_name = "TOPIC", add = complete::topics())]
     from: Option<String>,
     #[command(flatten)]
+    decode: DecodeOption,
+    #[command(flatten)]
     admin: AdminArgs,
 }
 
@@ -69,8 +72,9 @@ pub(super) async fn run(args: DeadArgs) -> Result<(), Failure> {
             search.read(&admin, &TopicPartition::new(&**topic, index), &pending).await?;
         }
     }
-    let Search { count, newest, progress, .. } = search;
+    let Search { count, mut newest, progress, .. } = search;
     drop(progress);
+    args.decode.apply(&admin, newest.iter_mut()).await?;
     let letters = newest.into_iter().map(|record| describe(record, group)).collect();
     args.admin.report(DeadLetters { topics, count, letters }, print_letters)
 }

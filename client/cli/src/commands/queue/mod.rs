@@ -2,6 +2,7 @@
 
 pub(crate) mod configure;
 mod dead;
+mod decode;
 mod delete;
 mod describe;
 mod filter;
@@ -50,7 +51,7 @@ pub enum QueueCommand {
     /// Show the oldest unfinished jobs of a queue, without taking them
     Peek(peek::PeekArgs),
     /// Show the state, attempts, worker and last error of one job
-    Job(single::JobArgs),
+    Job(single::ShowArgs),
     /// Cancel a job that is delayed, waiting or in its backoff
     Cancel(Confirmable<single::JobArgs>),
     /// End the delay or the backoff of a job, so that it runs now

@@ -10,6 +10,7 @@ use synod_client::consumer::{ConsumerRecord, Start};
 use synod_wire::jobs::{Command, Queue};
 
 use super::configure::definition;
+use super::decode::DecodeOption;
 use super::letter::is_for_queue;
 use super::settings::ISOLATION;
 use super::single::add_progress;
@@ -37,6 +38,8 @@ pub struct PeekArgs {
     #[arg(short, long, value_name = "N", default_value_t = 10)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=100))]
     count: u16,
+    #[command(flatten)]
+    decode: DecodeOption,
     #[command(flatten)]
     admin: AdminArgs,
 }
@@ -77,6 +80,7 @@ pub(super) async fn run(args: PeekArgs) -> Result<(), Failure> {
     while let Some(found) = reads.next().await {
         jobs = merge(jobs, found?, peek.count);
     }
+    args.decode.apply(admin, jobs.iter_mut()).await?;
     let mut described = Vec::new();
     for record in jobs {
         described.push(DescribedJob::new(admin, record).await?);

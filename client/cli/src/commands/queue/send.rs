@@ -19,6 +19,7 @@ use crate::arguments::schedule::{self, ScheduleArgs};
 use crate::records::input::MAX_RECORD_SIZE;
 use crate::records::json::Given;
 use crate::records::shape::{Shape, parse_header};
+use crate::registry::{EncodeOptions, Encoding};
 use crate::reports::{JobPosition, SentJob};
 use crate::terminal::embedded;
 use crate::terminal::output::{Failure, print};
@@ -50,6 +51,8 @@ pub struct SendArgs {
     #[arg(long, value_name = "DURATION", value_parser = schedule::delay)]
     delay: Option<String>,
     #[command(flatten)]
+    schemas: EncodeOptions,
+    #[command(flatten)]
     admin: AdminArgs,
 }
 
@@ -70,13 +73,17 @@ pub(super) async fn run(args: SendArgs) -> Result<(), Failure> {
         topic: schedule.topic(admin.cluster(), &topic).await?.into(),
         key: args.key.map(Bytes::from),
         headers,
+        encoding: Encoding::new(admin.clone(), &topic, &args.schemas)
+            .await
+            .map_err(Failure::Failed)?,
         ..Shape::default()
     };
     let config = ProducerConfig::default()
         .max_request_size(MAX_RECORD_SIZE + 1024)
         .wait_for_quota(true)
         .delivery_timeout(admin.cluster().config().operation_timeout);
-    let record = shape.build(Given { value: Some(value.into()), ..Given::default() });
+    let record = shape.encoded(Given { value: Some(value.into()), ..Given::default() });
+    let record = shape.build(record.map_err(Failure::Failed)?);
     let receipt = Producer::new(admin.cluster().clone(), config)?.write(record).await?;
     let (partition, offset) = (receipt.partition, receipt.offset.unwrap_or_default());
     let id = own_id

@@ -7,6 +7,7 @@ use synod_wire::job_id::JobId;
 use synod_wire::jobs::{Command, JobProgress, JobState, Queue};
 use synod_wire::security::Escaped;
 
+use super::decode::DecodeOption;
 use super::letter::{header, origin, reason};
 use super::search::{Found, JobName, Search};
 use crate::access::admin_args::AdminArgs;
@@ -17,7 +18,7 @@ use crate::terminal::cells::{excerpt, time_text};
 use crate::terminal::output::{Failure, print};
 use crate::terminal::prompt::{self, Confirmable};
 
-/// Arguments of `queue job`, `queue cancel` and `queue run`.
+/// Arguments of a command about one job.
 #[derive(Debug, Args)]
 pub struct JobArgs {
     /// Id of the share group
@@ -30,9 +31,19 @@ pub struct JobArgs {
     admin: AdminArgs,
 }
 
-pub(super) async fn show(args: JobArgs) -> Result<(), Failure> {
+/// Arguments of `queue job`.
+#[derive(Debug, Args)]
+pub struct ShowArgs {
+    #[command(flatten)]
+    decode: DecodeOption,
+    #[command(flatten)]
+    args: JobArgs,
+}
+
+pub(super) async fn show(ShowArgs { decode, args }: ShowArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
-    let job = describe(&admin, &args).await?;
+    let mut job = describe(&admin, &args).await?;
+    decode.apply(&admin, [&mut job.record.0].into_iter()).await?;
     args.admin.report(job, print_job)
 }
 

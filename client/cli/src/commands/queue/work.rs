@@ -15,6 +15,7 @@ use synod_client::consumer::{
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use super::decode::DecodeOption;
 use super::job::{Ended, Job, check_program};
 use super::processes::Processes;
 use super::report::{Reporter, name};
@@ -23,6 +24,7 @@ use crate::access::admin_args::AdminArgs;
 use crate::arguments::complete;
 use crate::arguments::topic_names::suggesting;
 use crate::arguments::units::parse_time_limit;
+use crate::records::Decoding;
 use crate::terminal::output::{Failure, complain};
 use crate::terminal::stop;
 
@@ -77,6 +79,8 @@ pub struct WorkArgs {
     /// Kill a job and release its record after this time, such as 5m [default: no limit]
     #[arg(long, value_name = "DURATION", value_parser = parse_time_limit)]
     job_timeout: Option<Duration>,
+    #[command(flatten)]
+    decode: DecodeOption,
     #[command(flatten)]
     admin: AdminArgs,
 }
@@ -165,6 +169,7 @@ impl<'a> Worker<'a> {
         let mut signal = Box::pin(stop::asked());
         let mut signalled_at = None;
         let mut emptied = None;
+        let decoding = self.args.decode.decoding(self.reporter.admin, false)?;
         loop {
             self.consumer.set_record_limit(Some(self.record_limit()));
             let is_idle = self.jobs.is_empty() && self.reports.is_empty();
@@ -176,7 +181,12 @@ impl<'a> Worker<'a> {
             emptied = (is_idle && self.args.until_empty).then(|| emptied.unwrap_or_else(new));
             tokio::select! {
                 polled = self.consumer.poll(Duration::MAX) => match polled {
-                    Ok(records) => records.into_iter().for_each(|record| self.start(record)),
+                    Ok(records) => {
+                        for mut record in records {
+                            self.decode(&decoding, &mut record).await;
+                            self.start(record);
+                        }
+                    }
                     Err(error) if error.is_retriable() || matches!(error, Error::Corrupt { .. }) => {
                         complain(&format!("{error}; retrying"));
                     }
@@ -220,6 +230,17 @@ impl<'a> Worker<'a> {
             self.fail(Failure::failed(format!("interrupted; killed {count} running jobs")));
         } else if count > 0 {
             complain(&format!("waiting for {count} running jobs; a second signal kills them"));
+        }
+    }
+
+    /// Without the registry the worker stops, and the job is not counted as delivered.
+    async fn decode(&mut self, decoding: &Decoding, record: &mut ShareRecord) {
+        match decoding.decode_record(&mut record.record).await {
+            Ok(None) => {}
+            Ok(Some(reason)) => {
+                complain(&format!("{}: {reason}; passing it on unchanged", name(record)))
+            }
+            Err(error) => self.fail(Failure::failed(error)),
         }
     }
 

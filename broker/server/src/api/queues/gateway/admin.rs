@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::try_join_all;
-use synod_cluster::kafka_config::ShareSettings;
+use synod_cluster::kafka_config::{SchemaValidation, ShareSettings};
 use synod_cluster::metadata::queue::QueueImage;
 use synod_cluster::metadata::{MetadataImage, TopicImage};
 use synod_queues::queues::FindTime;
@@ -53,6 +53,11 @@ impl QueueInfo {
     /// The group's configs in force.
     pub fn settings(&self) -> ShareSettings {
         ShareSettings::new(self.name(), &self.broker.config_view(&self.image))
+    }
+
+    /// Whether the topic takes only records with a schema.
+    pub fn requires_schemas(&self) -> bool {
+        SchemaValidation::of(&self.topic.configs).is_some_and(|rules| rules.rejects)
     }
 
     /// The topic's retention time.

@@ -9,6 +9,7 @@ mod ids;
 mod moves;
 mod port;
 mod receive;
+mod schemas;
 mod send;
 mod session;
 mod watch;

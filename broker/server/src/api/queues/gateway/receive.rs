@@ -15,6 +15,7 @@ use synod_wire::jobs::{Each, Job, JobError, Outcome, Queue, ReceiptError, Receiv
 use tokio::time::{Instant, timeout_at};
 
 use super::ids::{decode_receipt, encode_receipt, id_of, random};
+use super::schemas;
 use super::session::Session;
 use crate::api::queues::leader::{of_queue_error, repeat, update};
 use crate::api::queues::target::{CONSUME, partitions};
@@ -54,7 +55,9 @@ impl Session {
         loop {
             for key in keys {
                 let jobs = Box::pin(self.receive_from(key, &group, id, &options)).await?;
-                if !jobs.is_empty() {
+                if !jobs.is_empty() && options.decodes {
+                    return Box::pin(self.decode(queue, jobs)).await;
+                } else if !jobs.is_empty() {
                     return Ok(jobs);
                 }
             }
@@ -69,6 +72,18 @@ impl Session {
             self.open(queue, CONSUME).await?;
             keys = vec![key];
         }
+    }
+
+    /// Returns the jobs to the queue if the registry is unavailable.
+    async fn decode(&self, queue: &Queue, mut jobs: Vec<Job>) -> Result<Vec<Job>, JobError> {
+        for index in 0..jobs.len() {
+            if let Err(error) = schemas::decode(&self.shared.codec, &mut jobs[index].record).await {
+                let unused = jobs.into_iter().map(|job| (job.receipt, Outcome::Unused));
+                self.settle_jobs(queue, unused.collect()).await?;
+                return Err(error);
+            }
+        }
+        Ok(jobs)
     }
 
     async fn receive_from(

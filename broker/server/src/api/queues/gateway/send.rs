@@ -19,6 +19,7 @@ use tokio::sync::oneshot;
 
 use super::appender::record_of;
 use super::ids::{id_at, random};
+use super::schemas;
 use super::session::Session;
 use crate::api::configs::copy_permissions::check_targets;
 use crate::api::queues::definitions::submit;
@@ -52,7 +53,7 @@ impl Session {
         let mut pending = Vec::new();
         for mut job in jobs {
             let id = match self
-                .check_schemas(&topic, &config, &job)
+                .check_schemas(&topic, &config, &mut job)
                 .await
                 .and_then(|()| prepare(&mut job, queue, &config))
             {
@@ -81,15 +82,18 @@ impl Session {
         Ok(results)
     }
 
-    /// Each job is checked alone, so that it fails alone.
+    /// Each job is encoded and checked alone, so that it fails alone.
     async fn check_schemas(
         &self,
         topic: &TopicImage,
         config: &TopicConfig,
-        job: &NewJob,
+        job: &mut NewJob,
     ) -> Result<(), JobError> {
         if config.schema_validation.is_none() && config.schedule_target.is_none() {
             return Ok(());
+        }
+        if let Some(rules) = config.schema_validation {
+            Box::pin(schemas::encode(&self.shared.codec, (&topic.name, rules), job)).await?;
         }
         let mut builder = BatchBuilder::new();
         let records = builder.append(&record_of(job, 0)).and_then(|_| {

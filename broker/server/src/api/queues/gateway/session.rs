@@ -9,6 +9,7 @@ use synod_cluster::kafka_config::group_config_table::OFFSET_RESET;
 use synod_cluster::metadata::TopicImage;
 use synod_cluster::metadata::queue::QueueImage;
 use synod_cluster::security::QuotaKey;
+use synod_registry::Codec;
 use synod_wire::jobs::{
     Each, Job, JobError, JobFuture, Jobs, NewJob, Outcome, Queue, ReceiveOptions, Sent,
 };
@@ -39,6 +40,7 @@ pub(super) struct Shared {
     pub(super) broker: Arc<Broker>,
     listener: Arc<Listener>,
     pub(super) appender: Arc<Appender>,
+    pub(super) codec: Codec,
     pub(super) watches: Watches,
     pub(super) stop: CancellationToken,
     pub(super) operations: TaskTracker,
@@ -48,6 +50,7 @@ impl Shared {
     pub(super) fn new(broker: Arc<Broker>, listener: Arc<Listener>) -> Shared {
         Shared {
             appender: Arc::new(Appender::new(broker.clone())),
+            codec: Codec::new(broker.registry()),
             broker,
             listener,
             watches: Watches::default(),
