@@ -86,6 +86,8 @@ pub struct Queue {
     pub coordinator: i32,
     #[serde(flatten)]
     pub counts: QueueCounts,
+    /// All jobs that have died, also those that were retried or discarded since.
+    pub dead_total: Option<i64>,
     pub members: Vec<QueueMember>,
     /// The members, and the clients that have used HTTP or SQS in the last two minutes.
     pub workers: Vec<QueueWorker>,
@@ -115,6 +117,7 @@ pub struct QueueCounts {
     pub retrying: Option<i64>,
     /// Dead letters that are not in their topic yet.
     pub archiving: Option<i64>,
+    /// Of a queue, the dead letters that are left. Of a partition, all so far.
     pub dead: Option<i64>,
     pub oldest_seconds: Option<f64>,
 }

@@ -209,7 +209,7 @@ fn partitions(request: &Request, queue: &Queue) -> Markup {
         "#Waiting",
         "#Running",
         "#Retrying",
-        "#Dead",
+        "#Died so far",
         "#Oldest",
     ];
     let empty = ui::empty("No partitions", html! { p { "They appear when a worker subscribes." } });

@@ -51,7 +51,7 @@ async fn queues(admin: &Admin) -> Vec<Finding> {
             let detail = format!("{} waiting, and no worker", counted(waiting, "job"));
             findings.push(Finding::new("queue", &subject, Status::Warning, detail));
         }
-        if counts.dead > Some(0) && has_dead_letters(admin, group).await == Some(true) {
+        if counts.dead != Some(0) && has_dead_letters(admin, group).await == Some(true) {
             let detail = "failed jobs wait to be retried or discarded";
             findings.push(Finding::new("dead-letters", &subject, Status::Warning, detail));
         }

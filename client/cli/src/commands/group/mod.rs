@@ -14,6 +14,7 @@ use synod_wire::security::Escaped;
 
 use crate::access::admin_args::AdminArgs;
 use crate::arguments::topic_names;
+use crate::commands::queue::configure::definition;
 use crate::terminal::each::{Outcome, for_each};
 use crate::terminal::output::{Failure, all_well, print, print_table, shown};
 use crate::terminal::prompt;
@@ -224,6 +225,16 @@ fn print_described(group: &Described) -> Result<(), Failure> {
 
 async fn delete(args: DeleteArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
+    for queue in
+        args.groups.iter().filter_map(|id| id.strip_suffix(".redrive")).filter(|_| !args.yes)
+    {
+        if definition(&admin, queue).await?.is_some() {
+            return Err(Failure::failed(format!(
+                "{queue}.redrive remembers which dead letters of queue {queue} were retried or \
+                 discarded, and they would return without it; to delete it anyway, pass --yes"
+            )));
+        }
+    }
     let consequence =
         format!("This deletes {} with all committed offsets.", args.groups.join(", "));
     prompt::confirm_on_terminal(args.yes, &consequence)?;

@@ -1,6 +1,7 @@
 //! `synod queue list` and `describe`
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
 use synod_client::Error;
@@ -9,10 +10,12 @@ use synod_client::cluster::TopicPartition;
 use synod_client::consumer::CommittedOffset;
 use synod_wire::ErrorCode;
 use synod_wire::jobs::delay_topic;
-use synod_wire::queues::{QueueDescription, RecentWorker};
+use synod_wire::queues::{QueueDescription, RecentWorker, TopicRole};
 use synod_wire::security::Escaped;
+use tokio::time::timeout;
 
 use super::configure::{definition, own_configs};
+use super::pending::PendingLetters;
 use super::settings::take_flags;
 use crate::arguments::schedule;
 use crate::commands::group::args::{DescribeArgs, ListArgs};
@@ -23,6 +26,9 @@ use crate::terminal::watch;
 
 /// Queues that `list` examines at once.
 const CONCURRENCY: usize = 32;
+
+/// A dead-letter topic without a leader must not hold up the other figures.
+const COUNT_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl QueueCounts {
     fn plus(self, other: Self) -> Self {
@@ -49,8 +55,8 @@ impl QueueCounts {
     }
 }
 
-fn print_counts([a, b, c]: [&str; 3], rows: Vec<[String; 8]>) -> Result<(), Failure> {
-    print_table([a, b, c, "WAITING", "IN-FLIGHT", "RETRYING", "DEAD", "OLDEST-SECONDS"], &rows)
+fn print_counts([a, b, c, dead]: [&str; 4], rows: Vec<[String; 8]>) -> Result<(), Failure> {
+    print_table([a, b, c, "WAITING", "IN-FLIGHT", "RETRYING", dead, "OLDEST-SECONDS"], &rows)
 }
 
 pub(super) async fn list(args: ListArgs) -> Result<(), Failure> {
@@ -75,7 +81,7 @@ pub(super) async fn list(args: ListArgs) -> Result<(), Failure> {
             let topics = Vec::from_iter(topics).join(",");
             queue.counts.after([queue.group.clone(), topics, queue.workers.len().to_string()])
         };
-        print_counts(["GROUP", "TOPICS", "WORKERS"], queues.iter().map(row).collect())?;
+        print_counts(["GROUP", "TOPICS", "WORKERS", "DEAD"], queues.iter().map(row).collect())?;
         let mut paused = queues.iter().filter(|queue| queue.paused);
         paused.try_for_each(|queue| print(&format!("queue {} is paused\n", Escaped(&queue.group))))
     })?;
@@ -168,14 +174,14 @@ async fn examine(
         client_id: it.client_id,
         host: it.host,
     };
+    let total =
+        partitions.iter().map(|it| it.counts).fold(QueueCounts::default(), QueueCounts::plus);
     Ok(Queue {
         group: id.into(),
         state,
         coordinator,
-        counts: partitions
-            .iter()
-            .map(|it| it.counts)
-            .fold(QueueCounts::default(), QueueCounts::plus),
+        counts: QueueCounts { dead: dead_count(admin, id, definition, &total).await, ..total },
+        dead_total: total.dead,
         workers: workers(&members, recent.get(id).map_or(&[], Vec::as_slice)),
         members: members.into_iter().map(member).collect(),
         kind: definition.map(|it| it.kind.name()),
@@ -186,6 +192,27 @@ async fn examine(
         delayed: None,
         paused: definition.is_some_and(|it| it.is_paused),
     })
+}
+
+/// The dead letters that wait to be retried or discarded. Without a topic for them, none ever is.
+async fn dead_count(
+    admin: &Admin,
+    id: &str,
+    definition: Option<&QueueDescription>,
+    total: &QueueCounts,
+) -> Option<i64> {
+    let topics = definition.iter().flat_map(|queue| &queue.topics);
+    let topics = Vec::from_iter(topics.filter(|topic| topic.role == TopicRole::DeadLetters));
+    if topics.is_empty() {
+        return total.dead;
+    }
+    let mut count = total.archiving.unwrap_or(0);
+    for topic in topics {
+        let counted =
+            timeout(COUNT_TIMEOUT, PendingLetters::count(admin, id, &topic.name, topic.owned));
+        count += Box::pin(counted).await.ok()?.ok()??;
+    }
+    Some(count)
 }
 
 /// `None` if no topic of the queue has delayed jobs, or a leader has not reported its count.
@@ -249,6 +276,9 @@ fn print_queue(queue: &Queue) -> Result<(), Failure> {
     if let Some(count) = queue.delayed.filter(|count| *count > 0) {
         print(&format!("  {count} more jobs are delayed\n"))?;
     }
+    if let Some(count) = queue.counts.dead.filter(|count| *count > 0) {
+        print(&format!("  {count} jobs are dead\n"))?;
+    }
     if let Some(kind) = queue.kind {
         print(&format!("  kind {kind}\n"))?;
     }
@@ -266,7 +296,10 @@ fn print_queue(queue: &Queue) -> Result<(), Failure> {
     let row = |it: &QueuePartition| {
         it.counts.after([it.topic.clone(), it.partition.to_string(), shown(it.start_offset)])
     };
-    print_counts(["TOPIC", "PARTITION", "START"], queue.partitions.iter().map(row).collect())?;
+    print_counts(
+        ["TOPIC", "PARTITION", "START", "DEAD-TOTAL"],
+        queue.partitions.iter().map(row).collect(),
+    )?;
     for QueuePartition { topic, partition, error, .. } in &queue.partitions {
         if let Some(error) = error {
             print(&format!("{}-{partition}: {}\n", Escaped(topic), Escaped(error)))?;

@@ -8,6 +8,7 @@ mod describe;
 mod filter;
 mod job;
 mod letter;
+mod markers;
 pub(crate) mod needs;
 mod peek;
 pub(crate) mod pending;

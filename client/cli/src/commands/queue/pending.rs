@@ -8,7 +8,7 @@
 //! metadata has the filter itself, as a [`Sweep`], until no earlier letter is left.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -22,10 +22,16 @@ use synod_wire::queues::TopicRole;
 
 use super::configure::{definition, own_configs};
 use super::filter::LetterFilter;
+use super::letter::origin;
 use super::settings::DEAD_LETTER_TOPIC;
+use crate::inspection::reading;
+use crate::terminal::output::Failure;
 
 /// Kafka's default limit for the metadata of an offset.
 const METADATA_SIZE: usize = 4096;
+
+/// Most letters of a partition that are read in order to count them.
+const MAX_READ_COUNT: i64 = 1000;
 
 /// The pending dead letters of a queue in one partition.
 #[derive(Clone, Debug)]
@@ -143,6 +149,52 @@ impl PendingLetters {
         edges.map(|it| it.start.max(start)).any(|it| it < self.end && self.covers(it))
     }
 
+    /// The pending offsets, in a partition that begins at `start`. `None` after a filtered run.
+    fn offset_count(&self, start: i64) -> Option<i64> {
+        let all = start..self.end;
+        let open = self.unfinished.as_deref().unwrap_or(std::slice::from_ref(&all));
+        let overlap = |a: &Range<i64>, b: &Range<i64>| {
+            (a.end.min(b.end).min(self.end) - a.start.max(b.start).max(start)).max(0)
+        };
+        let overlaps = self.ranges.iter().flat_map(|a| open.iter().map(move |b| overlap(a, b)));
+        self.sweeps.is_empty().then(|| overlaps.sum())
+    }
+
+    /// The pending letters of a queue in one topic. Many are counted by their offsets, which is
+    /// right only in a topic that the queue owns.
+    pub(super) async fn count(
+        admin: &Admin,
+        group: &str,
+        topic: &str,
+        is_owned: bool,
+    ) -> Result<Option<i64>, Failure> {
+        let mut ranges = reading::ranges(admin, topic).await?;
+        ranges.retain(|(_, offsets)| !offsets.is_empty());
+        if ranges.is_empty() {
+            return Ok(Some(0));
+        }
+        let (all, mut total) = (Self::load(admin, group, topic).await?, 0);
+        for (at, Range { start, .. }) in ranges {
+            let Some(pending) = all.get(&at.partition).filter(|it| it.has_any(start)) else {
+                continue;
+            };
+            let offsets = start.max(pending.first())..pending.end;
+            if offsets.end - offsets.start > MAX_READ_COUNT {
+                let Some(count) = pending.offset_count(start).filter(|_| is_owned) else {
+                    return Ok(None);
+                };
+                total += count;
+                continue;
+            }
+            let mut visit = |letter| {
+                total += i64::from(origin(&letter, group).is_some() && pending.contains(&letter));
+                ControlFlow::Continue(())
+            };
+            reading::scan(admin, &at, offsets, &mut visit).await?;
+        }
+        Ok(Some(total))
+    }
+
     pub(super) fn remove(&mut self, gone: Range<i64>) {
         if !gone.is_empty() {
             let rests = |it: &Range<i64>| {
@@ -209,6 +261,7 @@ mod tests {
         assert_eq!((stored.offset, &*stored.metadata), (8, "2..3 4..6"));
         let read = PendingLetters::new(Some(&stored), 9);
         assert_eq!(Vec::from_iter((0..9).filter(|it| read.covers(*it))), [2, 4, 5, 8]);
+        assert_eq!([0, 5, 9].map(|start| read.offset_count(start)), [4, 2, 0].map(Some));
         assert!(PendingLetters::new(Some(&stored), 7).covers(0));
     }
 

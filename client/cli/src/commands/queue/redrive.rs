@@ -18,6 +18,7 @@ use synod_wire::security::Escaped;
 
 use super::filter::LetterFilter;
 use super::letter::{Origin, Originals, fingerprint, origin};
+use super::markers::Markers;
 use super::pending::{PendingLetters, progress_id};
 use super::redrive_args::{DiscardArgs, RedriveArgs, RetryArgs};
 use super::topics;
@@ -167,6 +168,7 @@ async fn redrive(
         progress: Progress::new("record", None),
     };
     redrive.connect(Compression::None).await?;
+    let markers = Markers::new(admin, redrive.partitions.keys()).await;
     // Only now is the last transaction of an earlier run complete.
     let sources = Source::load(admin, group, &topics).await?;
     let current_ends = || sources.iter().map(|it| (it.partition.clone(), it.pending.end)).collect();
@@ -184,6 +186,12 @@ async fn redrive(
     if redrive.report.moved > 0 {
         // A commit returns before its records can be read. A new producer waits for that.
         redrive.connect(Compression::None).await?;
+        if !is_dry_run && let Err(failure) = Box::pin(markers.finish(admin, group)).await {
+            complain(&format!(
+                "the queue may count a few jobs too many until it is worked on: {}",
+                failure.reason()
+            ));
+        }
     }
     for position in redrive.chosen.take().unwrap_or_default() {
         redrive.skip(position, "the queue has no pending dead letter there");
