@@ -44,6 +44,8 @@ pub(crate) struct Survey {
     pub(crate) warnings: Vec<Problem>,
     /// Partitions that are gaining replicas, and cannot do without their old ones yet.
     growing: BTreeSet<TopicPartition>,
+    /// The brokers to which a reassignment is still copying, by partition.
+    pub(crate) adding: BTreeMap<TopicPartition, Vec<i32>>,
 }
 
 /// What was seen of one broker.
@@ -146,9 +148,15 @@ impl Survey {
             observers,
             warnings,
             growing: BTreeSet::new(),
+            adding: BTreeMap::new(),
         };
         survey.find_older_copies(admin).await;
         // Only the controller knows its plan, and without a majority the request would wait.
+        let problems = survey.problems();
+        if !problems.is_empty() && problems.iter().all(|it| it.check == "replicas") {
+            let all = admin.reassignments().await.unwrap_or_default().into_iter();
+            survey.adding = all.map(|it| (it.partition, it.adding)).collect();
+        }
         if is_synod && survey.brokers.len() > 1 && survey.problems().is_empty() {
             survey.growing = growing(admin, survey.cluster.controller).await?;
         }
@@ -185,6 +193,12 @@ impl Survey {
         }
     }
 
+    /// Work in progress, which is no problem.
+    pub(crate) fn note(&self) -> Option<String> {
+        (!self.adding.is_empty())
+            .then(|| format!("{} being reassigned", partitions(self.adding.len())))
+    }
+
     /// Also counts the brokers that are down, if the cluster reports them.
     pub(crate) fn broker_count(&self) -> usize {
         self.brokers.len()
@@ -207,7 +221,9 @@ impl Survey {
         let votes = |id: &&i32| self.voters.is_empty() || self.voters.contains(id);
         let ids: Vec<i32> = gone.iter().filter(votes).copied().collect();
         let mut problems = Vec::new();
-        if let Some(lost) = MajorityLost::of(&ids, self.brokers.keys().filter(votes).count()) {
+        // Without Describe on the cluster, only the replicas tell of the brokers that are gone.
+        let all = BTreeSet::from_iter(self.brokers.keys().chain(&gone));
+        if let Some(lost) = MajorityLost::of(&ids, all.into_iter().filter(votes).count()) {
             problems.push(Problem::of_cluster("majority", lost.to_string()));
             let copies = gone.iter().filter(|id| self.is_older_copy(**id));
             problems.extend(copies.map(|id| Problem::of(*id, "state", OLDER_COPY.into())));
@@ -308,7 +324,10 @@ impl Survey {
                 let in_sync =
                     !has_majority || partition.leader.is_none() || partition.in_sync.contains(id);
                 let status = statuses.as_ref().map(|statuses| statuses.get(&at));
-                if let Some((check, what)) = fault(status, in_sync) {
+                let is_adding = self.adding.get(&at).is_some_and(|ids| ids.contains(id));
+                let is_expected = |what| is_adding && matches!(what, "not open" | "out of sync");
+                if let Some((check, what)) = fault(status, in_sync).filter(|it| !is_expected(it.1))
+                {
                     found.entry((check, what, *id)).or_default().insert(at.clone());
                 }
             }
@@ -425,6 +444,7 @@ mod tests {
             observers: Vec::new(),
             warnings: Vec::new(),
             growing: BTreeSet::new(),
+            adding: BTreeMap::new(),
         }
     }
 
@@ -480,6 +500,36 @@ mod tests {
             let problems = survey(cluster, Vec::new(), brokers, voters).problems();
             assert_eq!(problems[0].check == "majority", is_lost, "{problems:?}");
         }
+    }
+
+    #[test]
+    fn one_of_three_brokers_is_no_majority_and_an_adding_replica_is_no_problem() {
+        let there = |id| {
+            (
+                id,
+                Surveyed { lost: false, older_copy: false, metadata_fault: None, answer: Ok(None) },
+            )
+        };
+        let partition = synod_client::cluster::Partition {
+            index: 0,
+            leader: Some(1),
+            leader_epoch: 1,
+            replicas: vec![1, 2, 3],
+            in_sync: vec![1, 2],
+            offline: Vec::new(),
+            error: synod_wire::ErrorCode::NONE,
+        };
+        let (id, partitions) = (synod_wire::Uuid([1; 16]), vec![partition]);
+        let topics = vec![Topic { name: "t".into(), id, is_internal: false, partitions }.into()];
+        let cluster =
+            ClusterDescription { cluster_id: "c".into(), controller: Some(1), brokers: Vec::new() };
+        let mut survey = survey(cluster, topics, [1, 2].map(there).into(), Vec::new());
+        let checks = |survey: &Survey| Vec::from_iter(survey.problems().iter().map(|it| it.check));
+        assert_eq!(checks(&survey), ["state"]);
+        survey.brokers.extend([there(3)]);
+        assert_eq!(checks(&survey), ["replicas"]);
+        survey.adding.insert(TopicPartition::new("t", 0), vec![3]);
+        assert_eq!(checks(&survey), [""; 0]);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 
 use maud::{Markup, html};
-use synod_cli::findings::{ClusterFindings, Finding, Status};
+use synod_cli::findings::{ClusterFindings, Finding, Status, object_store_problems};
 use synod_client::admin::Admin;
 use synod_client::{ClientConfig, Cluster};
 use tokio::runtime::Handle;
@@ -30,6 +30,9 @@ const SLOW: Duration = Duration::from_secs(7);
 
 /// The checks end when no page has shown them for this long.
 const IDLE: Duration = Duration::from_secs(5);
+
+/// The time between two checks of the object store, each of which costs requests.
+const STORE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Most findings that are listed below the first line.
 const SHOWN: usize = 10;
@@ -72,6 +75,21 @@ impl Check {
             Ok(cluster) => Admin::new(cluster),
             Err(error) => return drop(self.banner.send_replace(Some(failed(error.to_string())))),
         };
+        let store = RefCell::default();
+        let check_store = async {
+            loop {
+                let problems = object_store_problems(&admin).await;
+                store.replace(problems);
+                sleep(STORE_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            () = self.check_while_shown(&admin, &store) => {}
+            () = check_store => {}
+        }
+    }
+
+    async fn check_while_shown(&self, admin: &Admin, store: &RefCell<Vec<Finding>>) {
         while self.shown.get().elapsed() < IDLE {
             let started = Instant::now();
             let mut run = std::pin::pin!(collect(admin.clone()));
@@ -82,7 +100,8 @@ impl Check {
                     run.await
                 }
             };
-            self.banner.send_replace(Some(result.map_or_else(failed, |it| verdict(&it))));
+            self.banner
+                .send_replace(Some(result.map_or_else(failed, |it| verdict(&it, &store.borrow()))));
             sleep((4 * started.elapsed()).clamp(INTERVAL, IDLE)).await;
         }
     }
@@ -104,8 +123,9 @@ async fn collect(admin: Admin) -> Result<ClusterFindings, String> {
     task.await.map_err(|error| error.to_string())?
 }
 
-fn verdict(findings: &ClusterFindings) -> Markup {
-    let all = findings.causes.iter().chain(&findings.others).filter(|it| !it.is_denied());
+fn verdict(findings: &ClusterFindings, store: &[Finding]) -> Markup {
+    let all =
+        findings.causes.iter().chain(&findings.others).chain(store).filter(|it| !it.is_denied());
     let mut listed = Vec::new();
     for status in [Status::Problem, Status::Unknown, Status::Warning] {
         listed.extend(all.clone().filter(|it| it.status == status));
@@ -120,8 +140,13 @@ fn verdict(findings: &ClusterFindings) -> Markup {
         _ => {
             let brokers = format::counted(findings.brokers as i64, "broker");
             let partitions = format::counted(findings.partitions as i64, "partition");
-            let tone = if listed.is_empty() { Tone::Good } else { Tone::Warning };
-            let summary = html! { (brokers) " and " (partitions) ", all in sync" };
+            let tone = match findings.note {
+                _ if !listed.is_empty() => Tone::Warning,
+                Some(_) => Tone::Neutral,
+                None => Tone::Good,
+            };
+            let state = findings.note.as_deref().unwrap_or("all in sync");
+            let summary = html! { (brokers) " and " (partitions) ", " (state) };
             banner(tone, "Healthy:", summary, &listed)
         }
     }

@@ -26,7 +26,8 @@ Example of a rolling restart:
 The exit code is 0 if the cluster is healthy and 1 otherwise. Each cause is
 reported once. A healthy cluster also names the topics that a restart stops.")]
 pub struct HealthArgs {
-    /// Wait until the cluster is healthy, for at most SECONDS (300 if omitted)
+    /// Wait until the cluster is healthy and copies no replica, for at most SECONDS (300 if
+    /// omitted)
     #[arg(
         long,
         value_name = "SECONDS",
@@ -74,6 +75,7 @@ fn print_health(health: &Health) -> Result<(), Failure> {
 async fn judge(admin: &Admin, survey: &Survey) -> Health {
     let problems: Vec<String> = survey.problems().iter().map(Problem::text).collect();
     let mut warnings: Vec<String> = survey.warnings.iter().map(Problem::text).collect();
+    warnings.extend(survey.note());
     // A healthy cluster is the signal for the next restart. That a single broker stops is no news.
     if problems.is_empty() && survey.has_details() && survey.broker_count() > 1 {
         warnings.extend(restart_risks::warnings(admin, &survey.topics).await);
@@ -87,9 +89,11 @@ async fn judge(admin: &Admin, survey: &Survey) -> Health {
     }
 }
 
-async fn look(args: &HealthArgs) -> Result<Health, Failure> {
+/// Also returns the work in progress, if there is any.
+async fn look(args: &HealthArgs) -> Result<(Health, Option<String>), Failure> {
     let admin = args.admin.admin().await?;
-    Ok(judge(&admin, &Survey::take(&admin).await?).await)
+    let survey = Survey::take(&admin).await?;
+    Ok((judge(&admin, &survey).await, survey.note()))
 }
 
 /// Looks again until all is well or time is up, and says on standard error what it waits for.
@@ -99,8 +103,13 @@ async fn wait(args: &HealthArgs, limit: Duration) -> Result<Health, Failure> {
     loop {
         // All brokers that were named may be down for a moment.
         let seen = look(args).await;
+        let note = seen.as_ref().ok().and_then(|(_, note)| note.clone());
+        let seen = seen.map(|(health, _)| health);
         let missing = match &seen {
-            Ok(health) if health.healthy => return seen,
+            Ok(health) if health.healthy => match note {
+                Some(note) => note,
+                None => return seen,
+            },
             Ok(health) => health.problems.join("; "),
             Err(Failure::Failed(reason)) => reason.clone(),
             Err(_) => return seen,

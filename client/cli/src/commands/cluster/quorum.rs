@@ -65,6 +65,10 @@ fn name_silent(asked: &[Asked]) {
 pub(crate) async fn brokers(args: BrokersArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
     let asked = ask(&admin).await?;
+    let topics = admin.topics().await?;
+    let assigned = |id| {
+        topics.iter().flat_map(|it| &it.partitions).filter(|it| it.replicas.contains(&id)).count()
+    };
     let metadata = TopicPartition::new(METADATA_TOPIC, 0);
     let leads = |it: &&ReplicaStatus| it.role == ReplicaRole::Leader;
     let lines = asked.iter().map(|Asked { status, answer }| {
@@ -73,7 +77,8 @@ pub(crate) async fn brokers(args: BrokersArgs) -> Result<(), Failure> {
         ListedBroker {
             status: status.clone(),
             controller: own.as_ref().is_some_and(leads),
-            replicas: data().count(),
+            // A broker that does not respond still has its replicas.
+            replicas: if answer.is_ok() { data().count() } else { assigned(status.id) },
             leads: data().map(|(_, it)| it).filter(leads).count(),
             error: answer.as_ref().err().cloned(),
         }

@@ -22,6 +22,8 @@ pub struct ClusterFindings {
     /// The problems of `cluster health`, which often cause the others. The gravest is first.
     pub causes: Vec<Finding>,
     pub others: Vec<Finding>,
+    /// Work in progress, such as reassignments.
+    pub note: Option<String>,
 }
 
 impl ClusterFindings {
@@ -60,6 +62,20 @@ impl ClusterFindings {
         let mut seen = BTreeSet::new();
         others.retain(|it| seen.insert((it.subject.clone(), it.detail.clone())));
         let partitions = survey.topics.iter().map(|topic| topic.partitions.len()).sum();
-        Self { brokers: survey.cluster.brokers.len(), partitions, causes, others }
+        Self {
+            brokers: survey.cluster.brokers.len(),
+            partitions,
+            causes,
+            others,
+            note: survey.note(),
+        }
     }
+}
+
+/// Has every broker use the object store, so it should not be repeated within seconds.
+pub fn object_store_problems(admin: &Admin) -> LocalBoxFuture<'_, Vec<Finding>> {
+    Box::pin(async move {
+        let all = object_store::examine(admin).await.into_iter();
+        all.filter(|finding| finding.status != Status::Ok).collect()
+    })
 }
