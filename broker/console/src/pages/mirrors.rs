@@ -93,6 +93,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
         }
         (ui::stats(&[
             ("Topics", count(Some(topics.len() as i64))),
+            ("Lag in records", count(signed(lag.records))),
             ("Lag", html! { (lag.known_bytes().map_or("unknown".into(), bytes)) }),
             ("Lag in time", duration(signed(lag.ms))),
             ("Copying", html! { (bytes(lag.bytes_per_second)) "/s" }),
@@ -120,7 +121,11 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
         name,
         html! { (ui::live("mirror", content)) (view.command(&request)) },
     );
-    Ok(page.parent("Mirrors", link("mirrors", &[])).tools(tools).live(2).into())
+    Ok(page
+        .parent("Mirrors", link("mirrors", &[]))
+        .tools(ui::live("operations", html! { .row { (tools) } }))
+        .live(2)
+        .into())
 }
 
 fn source(mirror: &MirrorStatus) -> String {
@@ -182,10 +187,6 @@ pub(crate) async fn operate(request: Request) -> Result<Response, Problem> {
         "promote" => action.continuing().destructive(
             "The topics become writable once the source's producers have stopped and everything is \
              copied. Copying then ends.",
-        ),
-        "failover" => action.destructive(
-            "The topics become writable now. They will lack the records that are not copied yet, \
-             and their open transactions are aborted.",
         ),
         "delete" => {
             action.destructive("Promoted topics stay, and the source is no longer watched.")

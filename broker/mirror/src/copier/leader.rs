@@ -227,7 +227,10 @@ impl Leader {
         let is_sealed = it.known.seal.is_some() && !is_planted(PlantedBug::CopiedAfterSeal);
         let is_idle =
             is_sealed || it.place.mirror.is_paused || it.state == MirrorState::FailingOver;
-        if is_idle || (holds_memory && now_ms >= self.responded_ms + HELD_MS) {
+        let is_watching =
+            it.place.mirror.is_paused && !is_sealed && it.state != MirrorState::FailingOver;
+        let is_overdue = holds_memory && (is_watching || now_ms >= self.responded_ms + HELD_MS);
+        if (is_idle && !is_watching) || is_overdue {
             self.restart();
         }
         if let Some((next, resend_ms)) = &mut self.report {
@@ -244,10 +247,30 @@ impl Leader {
         }
         match it.state {
             MirrorState::FailingOver => self.fail_over(it),
+            _ if is_watching => self.watch(it),
             _ if is_idle => self.fault = None,
             _ => self.copy(it)?,
         }
         if self.report.is_some() { self.advance(it) } else { Ok(()) }
+    }
+
+    /// A paused mirror copies nothing, but follows the source's end in order to know its lag.
+    fn watch(&mut self, it: &Subject<'_>) {
+        match self.reading {
+            Reading::Located(source) => {
+                self.lag.handle_source_end(source.high_watermark, it.now);
+                self.restart();
+                (self.fault, self.retry_ms) = (None, it.now.mono_ms + STEP_MS);
+            }
+            Reading::Unlocated => self.locate(it),
+            _ => {}
+        }
+    }
+
+    fn locate(&mut self, it: &Subject<'_>) {
+        let epoch = it.known.epoch_before(it.end()).filter(|epoch| *epoch >= 0);
+        let reply = self.reads.reply(Response::Located).or_if_dropped(Err(unserved()));
+        self.read(it, it.end(), Read::Locate { epoch, reply });
     }
 
     fn copy(&mut self, it: &Subject<'_>) -> Result<(), Fault> {
@@ -257,11 +280,7 @@ impl Leader {
         }
         match std::mem::replace(&mut self.reading, Reading::InFlight) {
             Reading::InFlight => {}
-            Reading::Unlocated => {
-                let epoch = it.known.epoch_before(end).filter(|epoch| *epoch >= 0);
-                let reply = self.reads.reply(Response::Located).or_if_dropped(Err(unserved()));
-                self.read(it, end, Read::Locate { epoch, reply });
-            }
+            Reading::Unlocated => self.locate(it),
             Reading::Located(source) => self.begin(it, &source)?,
             Reading::Fetched(Fetched { start: source_start, batches, share, .. }) => {
                 // A replica that is copied later must see every open transaction, or it would not
@@ -450,6 +469,8 @@ impl Leader {
 
     fn fail(&mut self, fault: Fault, it: &Subject<'_>) {
         self.restart();
+        // A paused mirror has nothing to stop.
+        let fault = Fault { is_lasting: fault.is_lasting && !it.place.mirror.is_paused, ..fault };
         let (now_ms, before) = (it.now.mono_ms, self.fault.take());
         let since_ms = before.as_ref().map_or(now_ms, |(_, since_ms)| *since_ms);
         if fault.is_lasting && before.is_none_or(|(before, _)| !before.is_lasting) {

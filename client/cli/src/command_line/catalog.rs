@@ -62,8 +62,9 @@ const COMMANDS: [(Effect, &str); 3] = [
     ),
 ];
 
-/// The commands that have a user confirm a [plan](crate::terminal::plan).
-pub(super) const PLANNED: [&str; 9] = [
+/// The commands whose question names what they will do. Most have a [plan](crate::terminal::plan).
+pub(super) const PLANNED: [&str; 10] = [
+    "mirror failover",
     "backup cancel",
     "group reset",
     "queue discard",

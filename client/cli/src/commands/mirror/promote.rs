@@ -108,6 +108,9 @@ pub(super) async fn fail_over(mut args: PromoteArgs) -> Result<(), Failure> {
     let consequence = |topics, mirror: &MirrorStatus| {
         // The counts do not cover a topic that was never copied, or a source that has diverged.
         problems(mirror).take(100).for_each(|it| complain(&format!("warning: {it}")));
+        if mirror.paused {
+            complain("warning: the mirror is paused; resume it first if its source still responds");
+        }
         format!(
             "This ends the copying of {topics} now, and aborts their open transactions. They will \
              lack {} that the source is known to have, and all that it has got since its last \
