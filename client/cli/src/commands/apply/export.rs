@@ -18,16 +18,21 @@ use crate::terminal::progress::Progress;
 
 pub(super) async fn run(args: &AdminArgs) -> Result<(), Failure> {
     let (admin, mut file) = (args.admin().await?, json!({}));
-    add_topics(&admin, &mut file).await?;
-    add_queues(&admin, &mut file).await?;
     let (mut acls, mut quotas, mut omitted) = (Vec::new(), Vec::new(), Vec::new());
-    for acl in acls_if_enabled(&admin).await? {
+    add_topics(&admin, &mut file, &mut omitted).await?;
+    add_queues(&admin, &mut file, &mut omitted).await?;
+    for acl in
+        permitted("the ACLs", acls_if_enabled(&admin).await, &mut omitted)?.unwrap_or_default()
+    {
         match acl_entry(&acl) {
             Some(entry) => acls.push(entry),
             None => omitted.push(format!("the file cannot express this ACL: {acl}")),
         }
     }
-    for (entity, values) in admin.quotas().await? {
+    let quotas_result = admin.quotas().await.map_err(Failure::from);
+    for (entity, values) in
+        permitted("the quotas", quotas_result, &mut omitted)?.unwrap_or_default()
+    {
         let mut entry = json!(values);
         for (kind, name) in entity.parts() {
             let (prefix, value) = name.map_or(("each", json!(true)), |it| ("for", json!(it)));
@@ -44,7 +49,26 @@ pub(super) async fn run(args: &AdminArgs) -> Result<(), Failure> {
     all_well(omitted)
 }
 
-async fn add_topics(admin: &Admin, file: &mut Value) -> Result<(), Failure> {
+/// `None` for a part that the user may not read. The rest is still exported.
+fn permitted<T>(
+    part: &str,
+    result: Result<T, Failure>,
+    omitted: &mut Vec<String>,
+) -> Result<Option<T>, Failure> {
+    match result {
+        Err(Failure::Failed(reason)) if reason.contains("_AUTHORIZATION_FAILED") => {
+            omitted.push(format!("the file lacks {part}: {reason}"));
+            Ok(None)
+        }
+        result => result.map(Some),
+    }
+}
+
+async fn add_topics(
+    admin: &Admin,
+    file: &mut Value,
+    omitted: &mut Vec<String>,
+) -> Result<(), Failure> {
     let topics = admin.topics().await?;
     let mut progress = Progress::new("topics", Some(topics.len() as u64));
     for (count, topic) in (0..).zip(topics.iter().filter(|it| !it.is_internal)) {
@@ -52,7 +76,11 @@ async fn add_topics(admin: &Admin, file: &mut Value) -> Result<(), Failure> {
         let topic = assignment::settled(admin, topic).await?;
         let replicas = topic.partitions.first().map_or(1, |first| first.replicas.len());
         let mut entry = json!({"partitions": topic.partitions.len(), "replicas": replicas});
-        let configs = admin.describe_config(&ConfigResource::Topic(topic.name.to_string())).await?;
+        let configs = admin.describe_config(&ConfigResource::Topic(topic.name.to_string())).await;
+        let part = format!("topic {}", topic.name);
+        let Some(configs) = permitted(&part, configs.map_err(Failure::from), omitted)? else {
+            continue;
+        };
         for it in configs.into_iter().filter(|it| it.source == ConfigSource::Topic) {
             entry["config"][it.name] = it.value.unwrap_or_default().into();
         }
@@ -61,12 +89,19 @@ async fn add_topics(admin: &Admin, file: &mut Value) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn add_queues(admin: &Admin, file: &mut Value) -> Result<(), Failure> {
+async fn add_queues(
+    admin: &Admin,
+    file: &mut Value,
+    omitted: &mut Vec<String>,
+) -> Result<(), Failure> {
     let definitions = admin.queue_definitions(None).await?;
     let groups = admin.groups().await?.into_iter().filter(|it| it.protocol_type == "share");
     for name in BTreeSet::from_iter(groups.map(|it| it.id).chain(definitions.keys().cloned())) {
-        let (mut configs, offsets) =
-            (own_configs(admin, &name).await?, admin.share_group_offsets(&name).await?);
+        let configs = own_configs(admin, &name).await.map_err(Failure::from);
+        let Some(mut configs) = permitted(&format!("queue {name}"), configs, omitted)? else {
+            continue;
+        };
+        let offsets = admin.share_group_offsets(&name).await?;
         let defined =
             definitions.get(&name).into_iter().flat_map(|it| it.job_topics().map(String::as_str));
         let topics = BTreeSet::from_iter(offsets.keys().map(|it| &*it.topic).chain(defined));

@@ -47,6 +47,9 @@ pub struct ApplyCommand {
     /// Show and validate the changes without applying them
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
+    /// Exit with 1 if the cluster differs from the file
+    #[arg(long, requires = "dry_run")]
+    fail_on_changes: bool,
     /// Also delete the ACLs and quotas that are not in the file, and the users if it has any
     #[arg(long)]
     prune: bool,
@@ -75,7 +78,7 @@ async fn run(args: ApplyCommand) -> Result<(), Failure> {
     let sections = Sections::parse(&text, directory)
         .map_err(|why| Failure::usage(format!("{path}: {why}")))?;
     // With --prune, the empty output of a failed generator would delete all ACLs.
-    if topics.is_empty() && sections.is_empty() {
+    if topics.topics.is_empty() && sections.is_empty() {
         return Err(Failure::usage(format!("{path}: the file declares nothing")));
     }
     let admin = args.admin.admin().await?;
@@ -89,5 +92,7 @@ async fn run(args: ApplyCommand) -> Result<(), Failure> {
         plan.apply(&admin).await;
     }
     args.admin.show(&plan, |it| print(if it.applied { "applied\n" } else { "" }))?;
-    all_well(plan.errors())
+    all_well(plan.errors())?;
+    let has_drifted = args.fail_on_changes && plan.change_count() > 0;
+    all_well(has_drifted.then(|| format!("the cluster differs from {path}")))
 }

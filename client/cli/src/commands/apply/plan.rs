@@ -20,7 +20,7 @@ use crate::commands::queue::settings::{DEAD_LETTER_ENABLE, DEAD_LETTER_TOPIC};
 use crate::commands::schema::declared::SubjectChange;
 use crate::commands::topic::alter::resize;
 use crate::commands::topic::apply as topics;
-use crate::commands::topic::apply::file::WantedTopic;
+use crate::commands::topic::apply::file::{Declared, WantedTopic};
 use crate::commands::topic::apply::plan::{Action, Step};
 use crate::commands::topic::apply::values::is_same_value;
 use crate::reassignment::{assignment, reassign};
@@ -60,14 +60,19 @@ enum Work {
 impl Plan {
     pub(super) async fn new(
         admin: &Admin,
-        mut wanted: Vec<WantedTopic>,
+        Declared { topics: mut wanted, defaults }: Declared,
         sections: Sections,
         prunes: bool,
     ) -> Result<Self, Failure> {
         let mut plan = Self::default();
         let acls = wanted_acls(admin, &sections).await?;
-        for queue in sections.queues {
+        for mut queue in sections.queues {
+            let replications = inherit(admin, &mut queue, &defaults, &wanted).await?;
             plan.add_queue(admin, queue, &mut wanted).await?;
+            for (topic, factor) in replications {
+                let diff = vec![format!("    + replicas of topic {topic} {factor}")];
+                plan.add(diff, Work::Replicas(topic, factor), None);
+            }
         }
         plan.add_topics(admin, wanted).await?;
         for subject in sections.subjects {
@@ -175,7 +180,12 @@ impl Plan {
             (Some(from), Some(to)) => !is_same_value(name, from, to),
             (from, to) => from != to,
         });
-        topics.retain(|name| offsets.keys().all(|it| *it.topic != **name));
+        // A start by duration, and a mirrored topic, leave a queue without offsets.
+        let metadata = admin.cluster().all_topics().await?;
+        let defined = definition.iter().flat_map(|it| it.job_topics());
+        let defined = BTreeSet::from_iter(defined.filter(|name| metadata.topic(name).is_some()));
+        topics
+            .retain(|name| !defined.contains(name) && offsets.keys().all(|it| *it.topic != **name));
         let mut diff = vec![format!("{} queue {group}", if is_new { '+' } else { '~' })];
         diff.extend(topics.iter().map(|it| format!("    + topic {it}")));
         diff.extend(
@@ -296,8 +306,11 @@ impl Work {
     async fn run(&self, admin: &Admin) -> Result<(), Failure> {
         match self {
             Self::Replicas(topic, factor) => {
-                reassign::start(admin, &resize(admin, topic, *factor).await?).await?;
-                complain(&format!("reassigning {topic}; see synod cluster reassignments"));
+                let targets = resize(admin, topic, *factor).await?;
+                if !targets.is_empty() {
+                    reassign::start(admin, &targets).await?;
+                    complain(&format!("reassigning {topic}; see synod cluster reassignments"));
+                }
             }
             Self::Queue(queue) => configure::set_up(admin, queue).await?,
             // Another queue of the topic may have added them.
@@ -326,6 +339,27 @@ impl fmt::Display for Plan {
             .try_for_each(|it| writeln!(f, "{}", Escaped(it)))?;
         writeln!(f, "changes: {}", self.change_count())
     }
+}
+
+/// Gives `[defaults]` to the topics that a queue creates, and returns the replication factors that
+/// they then need. Topics that exist stay as they are, since a retention would delete their jobs.
+async fn inherit(
+    admin: &Admin,
+    queue: &mut NewQueue,
+    defaults: &WantedTopic,
+    declared: &[WantedTopic],
+) -> Result<Vec<(String, i16)>, Failure> {
+    queue.choose_topics(configure::definition(admin, &queue.group).await?.as_ref());
+    let metadata = admin.cluster().all_topics().await?;
+    let is_new = |name: &&String| {
+        metadata.topic(name).is_none() && declared.iter().all(|it| it.name != **name)
+    };
+    let new = Vec::from_iter(queue.topics.iter().filter(is_new).cloned());
+    if new.len() == queue.topics.len() {
+        queue.partitions = queue.partitions.or(defaults.partitions);
+    }
+    queue.topic_configs.clone_from(&defaults.configs);
+    Ok(new.into_iter().filter_map(|topic| Some((topic, defaults.replicas?))).collect())
 }
 
 /// A role covers the topics that its queue has now, and those that the file adds.

@@ -95,12 +95,20 @@ pub(crate) struct NewQueue {
     /// Empty: those that it has, or else the one with its name.
     pub(crate) topics: Vec<String>,
     pub(crate) partitions: Option<i32>,
+    /// The settings of the topics that are created.
+    pub(crate) topic_configs: BTreeMap<String, String>,
     pub(crate) changes: Changes,
 }
 
 impl From<CreateArgs> for NewQueue {
     fn from(CreateArgs { group, topics, partitions, configs, .. }: CreateArgs) -> Self {
-        Self { group, topics, partitions, changes: configs.changes() }
+        Self {
+            group,
+            topics,
+            partitions,
+            topic_configs: BTreeMap::new(),
+            changes: configs.changes(),
+        }
     }
 }
 
@@ -123,6 +131,7 @@ impl NewQueue {
                 .chain(self.topics.iter().cloned())
                 .collect(),
             partitions: self.partitions,
+            topic_configs: self.topic_configs.clone(),
             with_delays: true,
             ..Creation::default()
         };
@@ -195,7 +204,7 @@ pub(crate) async fn add_defaults(admin: &Admin, queue: &mut NewQueue) -> Result<
 }
 
 pub(crate) async fn set_up(admin: &Admin, queue: &NewQueue) -> Result<(), Failure> {
-    let NewQueue { group, topics, partitions, changes } = queue;
+    let NewQueue { group, topics, partitions, changes, .. } = queue;
     let target = changes.get(DEAD_LETTER_TOPIC).and_then(Option::as_ref);
     check_dead_letter_topic(target, topics)?;
     if admin.has_queue_commands().await? {

@@ -81,11 +81,24 @@ impl SubjectChange {
 
     /// The registry cannot check a schema by a level that is not set yet.
     pub(crate) async fn check(&self, admin: &Admin) -> Result<(), Failure> {
+        let DeclaredSubject { subject, file, .. } = &self.declared;
+        let api = Api::BuiltIn(admin.clone());
+        if !self.diff().is_empty() {
+            let mode: Value =
+                api.read(&format!("/mode/{}?defaultToGlobal=true", segment(subject))).await?;
+            if let Some(mode @ ("READONLY" | "READONLY_OVERRIDE" | "IMPORT")) =
+                mode["mode"].as_str()
+                && (self.schema.is_some() || mode != "IMPORT")
+            {
+                return Err(Failure::failed(format!(
+                    "subject {subject} has the mode {mode}; change it with `synod schema config`"
+                )));
+            }
+        }
         let Some(schema) = self.schema.as_ref().filter(|_| self.compatibility.is_none()) else {
             return Ok(());
         };
-        let DeclaredSubject { subject, file, .. } = &self.declared;
-        require_compatible(&Api::BuiltIn(admin.clone()), subject, file, schema).await
+        require_compatible(&api, subject, file, schema).await
     }
 
     pub(crate) async fn apply(&self, admin: &Admin) -> Result<(), Failure> {

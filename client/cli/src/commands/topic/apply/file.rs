@@ -20,22 +20,26 @@ pub(crate) struct WantedTopic {
     pub(crate) configs: BTreeMap<String, String>,
 }
 
+/// The topics of a file.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Declared {
+    pub(crate) topics: Vec<WantedTopic>,
+    /// The topics already have these.
+    pub(crate) defaults: WantedTopic,
+}
+
 /// Reads a file, except for the `other` sections.
 ///
 /// # Errors
 /// All that is wrong with it, in order, each with its line and key.
-pub(crate) fn parse(
-    path: &str,
-    text: &str,
-    other: &[&str],
-) -> Result<Vec<WantedTopic>, Vec<String>> {
+pub(crate) fn parse(path: &str, text: &str, other: &[&str]) -> Result<Declared, Vec<String>> {
     let mut reader = Reader { path, text, problems: Vec::new() };
     let topics = match DeTable::parse(text) {
         Ok(table) => reader.whole(table.get_ref(), other),
         Err(error) => {
             let (position, reason) = toml_error(text, &error);
             reader.problem(position, reason);
-            Vec::new()
+            Declared::default()
         }
     };
     if reader.problems.is_empty() { Ok(topics) } else { Err(reader.problems) }
@@ -54,7 +58,7 @@ impl Reader<'_> {
         self.problems.push(format!("{}:{line}: {reason}", self.path));
     }
 
-    fn whole(&mut self, table: &DeTable<'_>, skipped: &[&str]) -> Vec<WantedTopic> {
+    fn whole(&mut self, table: &DeTable<'_>, skipped: &[&str]) -> Declared {
         let mut defaults = WantedTopic::default();
         if let Some((_, section)) = table.iter().find(|(key, _)| key.get_ref() == "defaults") {
             match section.get_ref() {
@@ -83,7 +87,7 @@ impl Reader<'_> {
                 }
             }
         }
-        topics
+        Declared { topics, defaults }
     }
 
     fn named(
@@ -214,7 +218,7 @@ mod tests {
             preallocate = true
             min.cleanable.dirty.ratio = 0.5
         ";
-        let topics = parse("t.toml", text, &[]).unwrap();
+        let topics = parse("t.toml", text, &[]).unwrap().topics;
         assert_eq!(topics.len(), 2);
         assert_eq!((topics[0].name.as_str(), topics[0].partitions), ("orders", Some(12)));
         assert_eq!(topics[0].replicas, Some(2));
@@ -229,7 +233,7 @@ mod tests {
             "retention.ms=1",
         ];
         assert_eq!(configs, expected);
-        assert_eq!(parse("t.toml", "", &[]).unwrap(), []);
+        assert_eq!(parse("t.toml", "", &[]).unwrap().topics, []);
     }
 
     #[test]

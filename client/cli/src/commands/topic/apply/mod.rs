@@ -4,15 +4,16 @@ pub(crate) mod file;
 pub(crate) mod plan;
 pub(crate) mod values;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 
-use file::WantedTopic;
+use file::{Declared, WantedTopic};
 use plan::{Action, Step, omitted_retention};
 use serde::Serialize;
 use synod_client::Error;
 use synod_client::admin::{Admin, ConfigResource};
 use synod_security::encoding::text_of_file;
+use synod_wire::mirror::MirrorState;
 
 use super::args::ApplyArgs;
 use crate::commands::queue::needs;
@@ -35,7 +36,7 @@ struct Applied {
 
 pub(crate) async fn run(args: ApplyArgs) -> Result<(), Failure> {
     check_confirmation(&args.file, !args.dry_run && !args.yes)?;
-    let (wanted, _) = read(&args.file, &[])?;
+    let wanted = read(&args.file, &[])?.0.topics;
     let admin = args.admin.admin().await?;
     let mut steps = plan(&admin, &wanted).await?;
     for step in &mut steps {
@@ -69,7 +70,7 @@ pub(crate) fn check_confirmation(file: &str, is_needed: bool) -> Result<(), Fail
 }
 
 /// The topics of a file, and its text. Every error is reported.
-pub(crate) fn read(path: &str, other: &[&str]) -> Result<(Vec<WantedTopic>, String), Failure> {
+pub(crate) fn read(path: &str, other: &[&str]) -> Result<(Declared, String), Failure> {
     let cannot = |error: io::Error| Failure::failed(format!("cannot read {path}: {error}"));
     let mut bytes = Vec::new();
     let limit = MAX_FILE_SIZE + 1;
@@ -92,6 +93,7 @@ pub(crate) async fn plan(admin: &Admin, wanted: &[WantedTopic]) -> Result<Vec<St
     let topics = admin.topics().await?;
     let mut progress = Progress::new("topics compared", Some(wanted.len() as u64));
     let (mut steps, needs) = (Vec::new(), needs::topic_settings(admin).await?);
+    let mirrored = mirrored_topics(admin).await;
     for wanted in wanted {
         progress.show(steps.len() as u64);
         let found = topics.iter().find(|topic| *topic.name == *wanted.name);
@@ -104,9 +106,12 @@ pub(crate) async fn plan(admin: &Admin, wanted: &[WantedTopic]) -> Result<Vec<St
                 };
                 let resource = ConfigResource::Topic(wanted.name.clone());
                 let mut configs = admin.describe_config(&resource).await?;
-                // Only a file that names it changes a setting that a queue needs.
-                let is_needed =
-                    |name: &str| needs.get(&wanted.name).is_some_and(|it| it.contains(name));
+                // Only a file that names it changes a setting that a queue needs, or that a mirror
+                // would set again.
+                let is_needed = |name: &str| {
+                    mirrored.contains(&wanted.name)
+                        || needs.get(&wanted.name).is_some_and(|it| it.contains(name))
+                };
                 configs.retain(|it| wanted.configs.contains_key(&it.name) || !is_needed(&it.name));
                 let omitted = Vec::from_iter(omitted_retention(wanted, &configs).map(|it| it.0));
                 let defaults = if omitted.is_empty() {
@@ -119,6 +124,12 @@ pub(crate) async fn plan(admin: &Admin, wanted: &[WantedTopic]) -> Result<Vec<St
         });
     }
     Ok(steps)
+}
+
+/// Empty for a user who may not list mirrors.
+async fn mirrored_topics(admin: &Admin) -> BTreeSet<String> {
+    let topics = admin.mirrors().await.into_iter().flatten().flat_map(|mirror| mirror.topics);
+    topics.filter(|topic| topic.state != MirrorState::Promoted).map(|topic| topic.name).collect()
 }
 
 /// Lets the cluster check a step, so that nothing is changed unless all can be.
