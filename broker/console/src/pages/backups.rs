@@ -77,6 +77,7 @@ fn latest_job(request: &Request, job: &JobStatus) -> Markup {
         JobState::Running if job.problem.is_some() => (Tone::Warning, "is retrying"),
         JobState::Running => (Tone::Neutral, "is running"),
         JobState::Succeeded => (Tone::Good, "is complete"),
+        JobState::Failed if job.is_cancelled() => (Tone::Neutral, "has ended"),
         JobState::Failed => (Tone::Bad, "has failed"),
     };
     ui::notice(

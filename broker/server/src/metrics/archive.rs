@@ -43,7 +43,12 @@ pub(super) fn archive(out: &mut Encoder, (stats, status): &(Stats, ArchiveStatus
         status.interval_ms.unwrap_or(0) as f64 / 1000.0,
     );
     let help = "1 if the latest backup or restore that has ended failed.";
-    let ended = status.jobs.iter().map(|it| it.state).find(|it| *it != JobState::Running);
+    let ended = status
+        .jobs
+        .iter()
+        .filter(|it| !it.is_cancelled())
+        .map(|it| it.state)
+        .find(|it| *it != JobState::Running);
     write("synod_backup_failed", Gauge, help, u8::from(ended == Some(JobState::Failed)).into());
     let help = "1 while the running backup or restore is stuck, and retries.";
     let running = status.jobs.iter().find(|it| it.state == JobState::Running);

@@ -126,6 +126,16 @@ pub struct JobStatus {
     pub partial: bool,
 }
 
+/// The problem of a job that an operator has ended. Release 0.4 knows no state for that.
+pub const CANCELLED: &str = "it was cancelled";
+
+impl JobStatus {
+    /// Its state is then [`JobState::Failed`], but nothing is wrong.
+    pub fn is_cancelled(&self) -> bool {
+        self.state == JobState::Failed && self.problem.as_deref() == Some(CANCELLED)
+    }
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ArchiveStatus {
     pub cluster_id: String,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use synod_wire::backup::{JobState, JobStatus};
+use synod_wire::backup::{CANCELLED, JobState, JobStatus};
 
 use super::{Records, changed, distrust_objects, rejected};
 use crate::controller::ControllerContext;
@@ -165,7 +165,7 @@ pub(super) fn cancel(image: &MetadataImage, id: u64) -> Records {
     if matches!(task, Task::RestoreCluster(_)) {
         return Err(rejected("The restore of a cluster cannot be cancelled."));
     }
-    let problem = Some("it was cancelled".into());
+    let problem = Some(CANCELLED.into());
     Ok(end(image, JobStatus { state: JobState::Failed, problem, ..status }))
 }
 

@@ -60,6 +60,8 @@ pub(super) fn print_status(status: &ArchiveStatus) -> Result<(), Failure> {
         let row = |it: &JobStatus| {
             let state = if it.partial {
                 "partial".into()
+            } else if it.is_cancelled() {
+                "cancelled".into()
             } else {
                 format!("{:?}", it.state).to_lowercase()
             };

@@ -36,7 +36,7 @@ fn of_status(status: &ArchiveStatus, now_ms: i64) -> Vec<Finding> {
 }
 
 fn job_problem(status: &ArchiveStatus) -> Option<String> {
-    let job = status.jobs.first()?;
+    let job = status.jobs.iter().find(|job| !job.is_cancelled())?;
     let state = match job.state {
         JobState::Failed => "has failed",
         JobState::Running if job.problem.is_some() => "is retrying",
