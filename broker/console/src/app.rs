@@ -252,7 +252,10 @@ fn report(problem: &Problem, request: &Request) -> Response {
     }
     if needs_login {
         let next = if request.method() == "GET" { request.link_with(&[]) } else { String::new() };
-        return Response::redirect(request.root() + &link("login", &[("next", &next)]));
+        let ended = if Sessions::has_cookie(&request.0.head) { "true" } else { "" };
+        return Response::redirect(
+            request.root() + &link("login", &[("next", &next), ("ended", ended)]),
+        );
     }
     Response::from(ui::error_page(problem, request)).status(problem.status)
 }

@@ -77,6 +77,19 @@ impl Admin {
         Ok(result.configs.into_iter().map(setting).collect())
     }
 
+    /// The settings that are set for all brokers at once, whatever one of them overrides.
+    pub async fn cluster_config(&self) -> Result<Vec<ConfigEntry>, Error> {
+        let resources = vec![DescribeConfigsResource {
+            resource_type: BROKER,
+            configuration_keys: None,
+            ..Default::default()
+        }];
+        let request = DescribeConfigsRequest { resources, ..DescribeConfigsRequest::default() };
+        let result = only(self.cluster.ask_any(&request).await?.results, "cluster")?;
+        answered("cluster", result.error_code, &result.error_message)?;
+        Ok(result.configs.into_iter().map(entry).collect())
+    }
+
     /// As [`Admin::alter_config`], for all brokers.
     pub async fn alter_cluster_config(
         &self,

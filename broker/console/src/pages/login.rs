@@ -8,7 +8,7 @@ use crate::oidc::Provider;
 use crate::request::{Params, Request, link};
 use crate::response::{Problem, Response};
 use crate::sessions::{Cookie, Credentials, random_token};
-use crate::ui::{self, Field, Page};
+use crate::ui::{self, Field, Page, Tone};
 
 /// The secret of a login at the identity provider, and the page to show afterwards.
 const PENDING: Cookie = Cookie { name: "synod_login", age: Duration::from_secs(600) };
@@ -95,6 +95,12 @@ fn page(request: &Request, problem: Option<&Problem>) -> Page {
     let body = html! {
         p .muted { "Use your user of the cluster. You can see and change what your ACLs allow." }
         @if let Some(problem) = problem { (ui::problem(problem)) }
+        @if request.query().flag("ended") {
+            (ui::notice(Tone::Neutral, html! {
+                "Your session has ended: its password was changed, it has expired, or the broker "
+                "has restarted. Log in again."
+            }))
+        }
         @let has_provider = request.settings().provider().is_some();
         @if has_provider {
             a .button.primary href=(link("oidc-login", &[("next", field("next"))])) {

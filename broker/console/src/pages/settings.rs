@@ -25,7 +25,13 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
                 .map_err(Into::into);
         }
     }
-    let (id, settings) = found?;
+    let (id, mut settings) = found?;
+    // That broker's own value must not hide the cluster's.
+    for own in admin.cluster_config().await? {
+        if let Some(setting) = settings.iter_mut().find(|it| it.entry.name == own.name) {
+            setting.entry = own;
+        }
+    }
     let body = html! {
         p .muted {
             "A change applies to all brokers at once. Values without a button come from the "
@@ -72,7 +78,7 @@ pub(super) fn table(request: &Request, mut all: Vec<BrokerSetting>, editor: Edit
     let table = Table::new(request, &["Setting", "Value", "Source", "Description", "#"]);
     html! {
         (table.filter("Filter settings"))
-        (table.rows(all.iter().map(|it| row(request, it, editor)).collect()))
+        .settings { (table.rows(all.iter().map(|it| row(request, it, editor)).collect())) }
     }
 }
 

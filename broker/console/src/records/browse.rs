@@ -34,6 +34,8 @@ pub(crate) struct Browse {
     pub(crate) is_newest_first: bool,
     /// The number of offsets that were selected.
     pub(crate) total: i64,
+    /// Whether a match did not fit on the page.
+    pub(crate) has_overflowed: bool,
     partitions: BTreeMap<i32, Partition>,
     /// The page so far, by rank, partition and place in the partition.
     rows: BTreeMap<(i64, i32, i64), Row>,
@@ -61,6 +63,7 @@ impl Browse {
             scan: Scan::new(query, Limits::SEARCH)?,
             is_newest_first,
             total: sizes.fold(0, i64::saturating_add),
+            has_overflowed: false,
             partitions,
             rows: BTreeMap::new(),
         })
@@ -176,6 +179,7 @@ impl Browse {
         if let Some(timestamp) = self.scan.timestamps.get(&index) {
             partition.rank = partition.rank.max(directed(*timestamp));
         }
+        self.has_overflowed |= self.rows.len() > PAGE_SIZE;
         while self.rows.len() > PAGE_SIZE
             && let Some((_, row)) = self.rows.pop_last()
             && let Some(Partition { later, .. }) = self.partitions.get_mut(&row.partition)

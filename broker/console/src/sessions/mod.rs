@@ -66,6 +66,11 @@ pub(crate) struct Sessions {
 }
 
 impl Sessions {
+    /// Whether the browser has had a session, which may have ended.
+    pub(crate) fn has_cookie(head: &Parts) -> bool {
+        SESSION.get(head).is_some()
+    }
+
     /// The client of the request's user, or `None` if the request does not identify one.
     pub(crate) async fn identify(
         &self,

@@ -57,7 +57,7 @@ const SECTIONS: [(&str, &[Entry]); 5] = [
             ("quotas", "Quotas", 'w', "M3 13a6 6 0 1110 0M8 10l3-4"),
         ],
     ),
-    ("Develop", &[("api", "HTTP API", 'h', "M5 4L1.5 8 5 12M11 4l3.5 4-3.5 4")]),
+    ("Develop", &[("api", "HTTP API", 'i', "M5 4L1.5 8 5 12M11 4l3.5 4-3.5 4")]),
 ];
 
 /// A page without its frame.
@@ -239,4 +239,10 @@ pub(crate) fn error_page(error: &Problem, request: &Request) -> Page {
         .row { (back("Go back")) a .button href={ (request.root()) "./" } { "Overview" } }
     };
     Page { reloads, ..Page::new("", title, body) }
+}
+
+#[test]
+fn each_shortcut_has_one_meaning() {
+    let keys = Vec::from_iter(SECTIONS.iter().flat_map(|section| section.1).map(|entry| entry.2));
+    assert_eq!(std::collections::BTreeSet::from_iter(&keys).len(), keys.len());
 }

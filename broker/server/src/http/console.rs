@@ -10,6 +10,7 @@ use futures_util::future::BoxFuture;
 use http_body_util::combinators::UnsyncBoxBody;
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode, header};
+use serde_json::json;
 use synod_cluster::config::Config;
 use synod_cluster::metadata::MetadataImage;
 use synod_wire::jobs::JobsOf;
@@ -68,21 +69,27 @@ impl ConsoleSlot {
     }
 
     pub(super) async fn respond(&self, request: Request<Incoming>, peer: IpAddr) -> Response {
-        match self.console.get() {
-            Some(Ok(console)) => console(request, peer).await,
-            Some(Err(reason)) => {
-                let text = format!("The console and the HTTP API are off: {reason}\n");
-                response(StatusCode::FORBIDDEN, None, text)
-            }
+        let (status, refresh, message) = match self.console.get() {
+            Some(Ok(console)) => return console(request, peer).await,
+            Some(Err(reason)) => (
+                StatusCode::FORBIDDEN,
+                None,
+                format!("The console and the HTTP API are off: {reason}"),
+            ),
             None => {
                 let state = match self.health.readiness() {
                     Readiness::Starting(state) | Readiness::Decommissioned(state) => state,
                     _ => "starting or stopping".into(),
                 };
-                let text = format!("This broker is not ready: {state}\n");
-                response(StatusCode::SERVICE_UNAVAILABLE, Some((header::REFRESH, "2")), text)
+                let message = format!("This broker is not ready: {state}");
+                (StatusCode::SERVICE_UNAVAILABLE, Some((header::REFRESH, "2")), message)
             }
+        };
+        if !request.uri().path().starts_with("/api/") {
+            return response(status, refresh, message + "\n");
         }
+        let error = json!({"error": {"status": status.as_u16(), "message": message, "code": null}});
+        response(status, Some((header::CONTENT_TYPE, "application/json")), format!("{error}\n"))
     }
 }
 

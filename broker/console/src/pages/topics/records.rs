@@ -195,7 +195,10 @@ fn results(request: &Request, browse: &Browse) -> Markup {
             } @else if !browse.is_complete() {
                 (ui::notice(Tone::Warning, html! { "The search reached its limit after " (examined) "." }))
             } @else if is_search {
-                p .muted role="status" { (count) " found in " (examined) }
+                p .muted role="status" {
+                    @if browse.has_overflowed { "More than " } @else if later.is_some() { "At least " }
+                    (count) " found in " (examined)
+                }
             }
             @if count > 0 {
                 .table { table .records {
