@@ -2,8 +2,8 @@
 
 use synod_groups::groups::CopyOffsets;
 use synod_groups::groups::partition_state::{
-    CopyState, DropStates, HasOffsets, PeekState, ReadOffsets, ReadPositions, ReadState,
-    ReadTopics, ReadUse, TakePermits, WritePages, WriteState,
+    CopyState, DropStates, HasOffsets, PeekState, ReadLastCommit, ReadOffsets, ReadPositions,
+    ReadState, ReadTopics, ReadUse, TakePermits, WritePages, WriteState,
 };
 use synod_groups::transactions::{HasUnfinishedCommits, serve_verification, write_markers};
 use synod_kv::Forwarder;
@@ -30,6 +30,7 @@ pub fn routes(kv: &Forwarder) -> Vec<Route> {
         Route::of::<ReadTopics>(),
         Route::of::<ReadPositions>(),
         Route::of::<ReadUse>(),
+        Route::of::<ReadLastCommit>(),
         Route::of::<DropStates>(),
         Route::of::<Resume>(),
         Route::of::<CopyOffsets>(),

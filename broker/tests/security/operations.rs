@@ -23,6 +23,7 @@ fn parameters(deleted_id: &Value) -> BTreeMap<&'static str, Value> {
         ("divergent_offsets", json!({"topic": "jobs"})),
         ("undelete_topic", json!({"id": deleted_id, "replace": false})),
         ("purge_topic", deleted_id.clone()),
+        ("group_activity", json!("jobs")),
         ("describe_queues", json!("jobs")),
         ("change_queue", json!({"name": "jobs"})),
         ("delete_queue", json!({"name": "jobs", "scope": "no_topics"})),

@@ -62,6 +62,7 @@ pub use files::properties::{Property, read_properties};
 pub use files::toml_text::{text_of_toml, toml_error};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 pub use inspection::features::TopicFeatures;
+pub use inspection::trend::LagHistory;
 pub use registry::EncodeOptions;
 pub use synod_client::text_of_file;
 

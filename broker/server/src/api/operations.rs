@@ -117,6 +117,7 @@ static OPERATIONS: &[Operation] = operations! {
         "unsafe_recover": AlterCluster, Plans, CLUSTER_AUDIT;
     }
     activity::handle { "activity": DescribeCluster, Reads, Audit::None; }
+    activity::of_group { "group_activity": Resources, Reads, Audit::None; }
     list_connections::handle { "list_connections": DescribeCluster, Reads, Audit::None; }
     round_trips::handle { "round_trips": DescribeCluster, Reads, Audit::None; }
     tiered_sizes::handle { "tiered_sizes": DescribeCluster, Reads, Audit::None; }

@@ -10,3 +10,4 @@ pub(crate) mod retention;
 pub(crate) mod sizes;
 pub(crate) mod survey;
 pub(crate) mod topic_settings;
+pub(crate) mod trend;

@@ -147,6 +147,24 @@ impl Call for HasOffsets {
     }
 }
 
+/// Asks a coordinator when a group has last committed an offset, in Unix milliseconds.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ReadLastCommit(pub String);
+
+impl Call for ReadLastCommit {
+    const KIND: i16 = -75;
+    type Response = Option<Option<i64>>;
+
+    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
+        let reply = reply.map(move |snapshot: Result<GroupsSnapshot, GroupError>| {
+            let state = snapshot.ok()?.state;
+            let offsets = state.group(&self.0).into_iter().flat_map(|facts| facts.offsets.iter());
+            Some(offsets.map(|(_, offset)| offset.commit_ms).max())
+        });
+        calls.serve(key, GroupRequest::State(StateRequest::Snapshot(reply)));
+    }
+}
+
 /// Asks a user partition for the offsets from its log start to its high watermark. The response is
 /// `None` until its leader is ready, because the high watermark may be too low before.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]

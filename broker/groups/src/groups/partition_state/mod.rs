@@ -21,7 +21,9 @@ mod rules;
 mod service;
 mod throttle;
 
-pub use calls::{DropStates, GroupUse, HasOffsets, ReadOffsets, ReadTopics, ReadUse};
+pub use calls::{
+    DropStates, GroupUse, HasOffsets, ReadLastCommit, ReadOffsets, ReadTopics, ReadUse,
+};
 pub use copied::CopyState;
 pub(super) use pages::Pages;
 pub use pages::{PageRecord, WritePages};

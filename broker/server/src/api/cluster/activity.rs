@@ -3,12 +3,15 @@
 //! The request is the operation `"activity"` of OperateCluster. Counters are totals since startup.
 
 use bytes::Bytes;
+use serde::Deserialize;
 use serde_json::json;
+use synod_groups::groups::partition_state::ReadLastCommit;
 use synod_groups::groups::{Cause, CompletedRebalance};
-use synod_wire::ApiKey;
 use synod_wire::security::ResourceType;
+use synod_wire::{ApiKey, ErrorCode};
 
 use crate::api::operations::{Request, Response};
+use crate::api::queues::leader;
 use crate::api::rights;
 use crate::context::Context;
 use crate::metrics::DiskSpace;
@@ -16,6 +19,28 @@ use crate::timeline::{Event, Kind};
 
 pub(crate) async fn handle(request: Request<'_>) -> Response {
     Ok(report(request.context))
+}
+
+#[derive(Deserialize)]
+struct GroupRequest {
+    group_activity: String,
+}
+
+/// Only the group's coordinator knows its rebalances.
+pub(crate) async fn of_group(request: Request<'_>) -> Response {
+    let (context, GroupRequest { group_activity: group }) = (request.context, request.parse()?);
+    let permitted = context.with_rights(rights(ApiKey::DESCRIBE_GROUPS));
+    permitted.check(ResourceType::Group, &group).map_err(|code| (code, None))?;
+    let broker = context.broker();
+    let mut last_commit_ms = None;
+    if let Some(coordinator) = broker.calls().group_coordinator(&group) {
+        let found = leader::call(broker, coordinator, ReadLastCommit(group.clone())).await;
+        last_commit_ms =
+            found.ok().flatten().ok_or((ErrorCode::COORDINATOR_NOT_AVAILABLE, None))?;
+    }
+    let recent = broker.group_counters().recent().into_iter().filter(|it| it.group == group);
+    let rebalances = Vec::from_iter(recent.map(rebalance));
+    Ok(json!({"last_commit_ms": last_commit_ms, "rebalances": rebalances}).to_string().into())
 }
 
 fn report(context: &Context) -> Bytes {

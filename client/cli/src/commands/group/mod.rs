@@ -2,29 +2,28 @@
 
 pub(crate) mod args;
 pub(crate) mod config;
+mod describe;
 pub(crate) mod reset;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::Serialize;
 use synod_client::Error;
-use synod_client::admin::{Admin, GroupDescription, GroupMember, PartitionLag, ReachableGroups};
+use synod_client::admin::{Admin, ReachableGroups};
 use synod_client::cluster::{PerPartition, TopicPartition};
 use synod_wire::security::Escaped;
 
-use crate::access::admin_args::AdminArgs;
 use crate::arguments::topic_names;
 use crate::commands::queue::configure::definition;
 use crate::terminal::each::{Outcome, for_each};
-use crate::terminal::output::{Failure, all_well, print, print_table, shown};
+use crate::terminal::output::{Failure, all_well, print, print_table};
 use crate::terminal::prompt;
-use crate::terminal::watch;
-use args::{DeleteArgs, DescribeArgs, GroupCommand, ListArgs, OffsetDeleteArgs};
+use args::{DeleteArgs, GroupCommand, ListArgs, OffsetDeleteArgs};
 
 pub(crate) async fn run(command: GroupCommand) -> Result<(), Failure> {
     match command {
         GroupCommand::List(args) => list(args).await,
-        GroupCommand::Describe(args) => describe(args).await,
+        GroupCommand::Describe(args) => describe::run(args).await,
         GroupCommand::Reset(args) => reset::run(args).await,
         GroupCommand::Delete(args) => delete(args).await,
         GroupCommand::OffsetDelete(args) => delete_offsets(args).await,
@@ -74,153 +73,6 @@ pub(crate) fn unlisted(found: &ReachableGroups) -> Vec<String> {
         )
     });
     silent.chain(leaderless).collect()
-}
-
-#[derive(Serialize)]
-struct Described {
-    group: String,
-    state: String,
-    protocol: String,
-    coordinator: i32,
-    members: Vec<Member>,
-    partitions: Vec<Place>,
-}
-
-#[derive(Serialize)]
-struct Member {
-    id: String,
-    instance_id: Option<String>,
-    client_id: String,
-    host: String,
-    partitions: usize,
-}
-
-/// Where the group stands in one partition.
-#[derive(Serialize)]
-struct Place {
-    topic: String,
-    partition: i32,
-    committed_offset: Option<i64>,
-    end_offset: Option<i64>,
-    lag: Option<i64>,
-    lag_seconds: Option<f64>,
-    /// Records that were deleted before the group consumed them.
-    deleted: i64,
-    member: Option<String>,
-    error: Option<String>,
-}
-
-async fn describe(args: DescribeArgs) -> Result<(), Failure> {
-    let admin = args.admin.admin().await?;
-    let sample = async || {
-        let mut described = Vec::new();
-        for group in &args.groups {
-            let description = existing(&admin, group).await?;
-            let assigned = description.members.iter().flat_map(|member| &member.assignment);
-            let lags = admin.group_lag(group, assigned.cloned().collect(), usize::MAX).await?;
-            described.push(combine(description, lags));
-        }
-        Ok(described)
-    };
-    let plain = |described: &Vec<Described>| described.iter().try_for_each(print_described);
-    match args.watch {
-        true => watch::run(args.interval, args.admin.json, sample, plain).await,
-        false => args.admin.show(&sample().await?, plain),
-    }
-}
-
-/// A group that exists, or the failure to say so.
-async fn existing(admin: &Admin, group: &str) -> Result<GroupDescription, Failure> {
-    let description = admin.group(group).await?;
-    match description.state.as_str() {
-        "Dead" => Err(Failure::failed(format!("group {group}: there is no such group"))),
-        _ => Ok(description),
-    }
-}
-
-fn combine(group: GroupDescription, lags: BTreeMap<TopicPartition, PartitionLag>) -> Described {
-    let owner = |partition: &TopicPartition| {
-        group.members.iter().find(|member| member.assignment.contains(partition))
-    };
-    let place = |(partition, lag): (TopicPartition, PartitionLag)| Place {
-        committed_offset: lag.committed,
-        member: owner(&partition).map(|member| member.id.clone()),
-        topic: partition.topic.to_string(),
-        partition: partition.partition,
-        end_offset: lag.end,
-        lag: lag.records,
-        lag_seconds: lag.seconds,
-        deleted: lag.deleted,
-        error: lag.error,
-    };
-    let partitions = lags.into_iter().map(place).collect();
-    let member = |member: &GroupMember| Member {
-        id: member.id.clone(),
-        instance_id: member.instance_id.clone(),
-        client_id: member.client_id.clone(),
-        host: member.host.clone(),
-        partitions: member.assignment.len(),
-    };
-    Described {
-        members: group.members.iter().map(member).collect(),
-        partitions,
-        group: group.id,
-        state: group.state,
-        protocol: group.protocol,
-        coordinator: group.coordinator,
-    }
-}
-
-fn print_described(group: &Described) -> Result<(), Failure> {
-    let known: i64 = group.partitions.iter().filter_map(|place| place.lag).sum();
-    let lag = match (group.partitions.iter().all(|place| place.lag.is_some()), known) {
-        (true, _) => known.to_string(),
-        (false, 0) => "unknown".into(),
-        (false, _) => format!("at least {known}"),
-    };
-    print(&format!(
-        "group {}  state {}  assignor {}  coordinator {}  members {}  lag {lag}\n",
-        Escaped(&group.group),
-        group.state,
-        Escaped(Some(&group.protocol).filter(|name| !name.is_empty()).map_or("-", |name| name)),
-        group.coordinator,
-        group.members.len(),
-    ))?;
-    let row = |place: &Place| {
-        [
-            place.topic.clone(),
-            place.partition.to_string(),
-            shown(place.committed_offset),
-            shown(place.end_offset),
-            shown(place.lag),
-            shown(place.lag_seconds.map(|seconds| format!("{seconds:.1}"))),
-            shown(place.error.as_ref().or(place.member.as_ref())),
-        ]
-    };
-    let heading = ["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "LAG-SECONDS", "MEMBER"];
-    print_table(heading, &group.partitions.iter().map(row).collect::<Vec<_>>())?;
-    for Place { topic, partition, deleted, .. } in
-        group.partitions.iter().filter(|it| it.deleted > 0)
-    {
-        print(&format!(
-            "{}-{partition}: {deleted} records were deleted before the group consumed them\n",
-            Escaped(topic)
-        ))?;
-    }
-    if group.members.is_empty() {
-        return Ok(());
-    }
-    let row = |member: &Member| {
-        [
-            member.id.clone(),
-            shown(member.instance_id.as_ref()),
-            member.client_id.clone(),
-            member.host.clone(),
-            member.partitions.to_string(),
-        ]
-    };
-    let heading = ["MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS"];
-    print_table(heading, &group.members.iter().map(row).collect::<Vec<_>>())
 }
 
 async fn delete(args: DeleteArgs) -> Result<(), Failure> {
