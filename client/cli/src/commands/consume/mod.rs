@@ -1,12 +1,14 @@
 //! `synod consume`
 
+mod printer;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, BufWriter, IsTerminal, Write};
+use std::io::{self, BufWriter};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use synod_client::admin::Admin;
+use printer::Printer;
 use synod_client::cluster::{self, TopicPartition};
 use synod_client::consumer::{
     self, Consumer, ConsumerConfig, ConsumerRecord, GroupConfig, OffsetReset, Start,
@@ -18,9 +20,8 @@ use crate::access::Access;
 use crate::access::connect::Connect;
 use crate::arguments::topic_names::{Patterns, suggesting};
 use crate::arguments::{complete, offset_argument};
-use crate::records::format::Format;
-use crate::records::{Decoder, Decoding, Registry, json};
-use crate::terminal::output::{Failure, complain, escaped_json};
+use crate::records::Decoder;
+use crate::terminal::output::Failure;
 use crate::terminal::progress::Progress;
 use crate::terminal::stop;
 
@@ -94,6 +95,21 @@ pub struct ConsumeArgs {
     /// Stop after this many records
     #[arg(short = 'c', long, short_alias = 'n', aliases = ["num", "max-messages"], value_name = "N")]
     pub count: Option<u64>,
+    /// Print only records with exactly this key. All filters apply to the decoded record
+    #[arg(long, value_name = "KEY", help_heading = "Filters")]
+    pub key: Vec<String>,
+    /// Print only records with this header; may be repeated
+    #[arg(long, value_name = "NAME[=VALUE]", help_heading = "Filters")]
+    pub header: Vec<String>,
+    /// Print only records with this text in their key, value or headers; may be repeated
+    #[arg(long, value_name = "TEXT", help_heading = "Filters")]
+    pub contains: Vec<String>,
+    /// Print only records whose value meets this JSON path, such as '$.total > 10'
+    #[arg(long, value_name = "PATH", help_heading = "Filters")]
+    pub path: Vec<String>,
+    /// Print only records whose key or value matches this regular expression
+    #[arg(long, value_name = "REGEX", help_heading = "Filters")]
+    pub matches: Vec<String>,
     /// Output format: %t topic, %p partition, %o offset, %T timestamp, %k key, %K key size, %s
     /// value, %S value size, %h headers, %% percent sign, \n \r \t \xNN
     #[arg(short, long, value_name = "FORMAT", conflicts_with_all = ["json", "key_delimiter", "delimiter"])]
@@ -326,10 +342,9 @@ async fn consume(
         }
         // A member prints what came after the end too: it is about to be committed.
         records.retain(|record| consumer.is_member() || !until.is_past(record));
-        records.truncate(usize::try_from(until.count - count).unwrap_or(usize::MAX));
         *unprinted = records;
-        printer.write_all(&mut out, unprinted).await?;
-        count += std::mem::take(unprinted).len() as u64;
+        count += printer.write_all(&mut out, unprinted, until.count - count).await?;
+        unprinted.clear();
         progress.show(count);
     }
     Ok(())
@@ -415,102 +430,4 @@ async fn ends(
         }
     }
     Ok(ends)
-}
-
-/// Decodes and prints records.
-struct Printer {
-    style: Style,
-    decoding: Decoding,
-    /// Whether a record that cannot be decoded has been reported.
-    has_warned: bool,
-}
-
-enum Style {
-    Format(Format),
-    Json { is_for_terminal: bool },
-}
-
-impl Printer {
-    fn new(args: &ConsumeArgs) -> Result<Self, Failure> {
-        let file = args.schema_registry_password_file.as_deref();
-        let open = |url| Registry::new(&Registry::url_with_password(url, file)?);
-        let registry = args.schema_registry.as_deref().map(open).transpose();
-        let registry = registry.map_err(Failure::Usage)?.map(Into::into);
-        let decoders = if uses_built_in_registry(args) {
-            [Decoder::Raw; 2]
-        } else {
-            [args.key_decoder, args.value_decoder]
-        };
-        let decoding = Decoding::new(registry, decoders).map_err(Failure::usage)?;
-        Ok(Self { style: Style::new(args)?, decoding, has_warned: false })
-    }
-
-    fn connect(&mut self, args: &ConsumeArgs, cluster: &Cluster) -> Result<(), Failure> {
-        if uses_built_in_registry(args) {
-            let registry = Registry::built_in(Admin::new(cluster.clone()), false);
-            let decoding =
-                Decoding::new(Some(registry.into()), [args.key_decoder, args.value_decoder]);
-            self.decoding = decoding.map_err(Failure::usage)?;
-        }
-        Ok(())
-    }
-
-    async fn write_all(
-        &mut self,
-        out: &mut impl Write,
-        records: &[ConsumerRecord],
-    ) -> Result<(), Failure> {
-        let decodes = self.decoding.applies_to(records);
-        for record in records {
-            if !decodes {
-                self.style.write(out, record)?;
-                continue;
-            }
-            let mut record = record.clone();
-            let skipped =
-                self.decoding.decode_record(&mut record).await.map_err(Failure::failed)?;
-            if let Some(reason) = skipped.filter(|_| !self.has_warned) {
-                let place =
-                    format!("{}-{}, offset {}", record.topic, record.partition, record.offset);
-                complain(&format!("{place}: {reason}; such data is printed unchanged"));
-                self.has_warned = true;
-            }
-            self.style.write(out, &record)?;
-        }
-        Ok(out.flush()?)
-    }
-}
-
-fn uses_built_in_registry(args: &ConsumeArgs) -> bool {
-    args.schema_registry.is_none()
-        && (args.decode || [args.key_decoder, args.value_decoder].contains(&Decoder::Schema))
-}
-
-impl Style {
-    fn new(args: &ConsumeArgs) -> Result<Self, Failure> {
-        let is_for_terminal = io::stdout().is_terminal();
-        if args.json {
-            return Ok(Self::Json { is_for_terminal });
-        }
-        let format = match &args.format {
-            Some(format) => Format::parse(format, args.null),
-            None => {
-                let delimiter = args.delimiter.as_deref().unwrap_or("\\n");
-                Format::plain(args.key_delimiter.as_deref(), delimiter, args.null)
-            }
-        };
-        format.map(|it| Self::Format(it.for_terminal(is_for_terminal))).map_err(Failure::usage)
-    }
-
-    fn write(&self, out: &mut impl Write, record: &ConsumerRecord) -> io::Result<()> {
-        match self {
-            Self::Format(format) => format.write(out, record),
-            Self::Json { is_for_terminal: false } => json::write_record(out, record),
-            Self::Json { is_for_terminal: true } => {
-                let mut line = Vec::new();
-                json::write_record(&mut line, record)?;
-                out.write_all(escaped_json(&String::from_utf8_lossy(&line)).as_bytes())
-            }
-        }
-    }
 }
