@@ -9,16 +9,23 @@ use synod_cluster::text::shown;
 use synod_wire::backup::{BackupCommand, CleanupReport};
 
 use crate::catalog::vanished_backup;
-use crate::cleanup;
 use crate::context::Archive;
 use crate::fault::{Fault, Result, unavailable};
 use crate::peers::Request;
 use crate::status::{jobs, status};
+use crate::{cleanup, positions};
 
 pub(crate) async fn serve(archive: &Archive, command: BackupCommand) -> Result<Value> {
     Ok(match command {
         BackupCommand::ArchiveStatus => json!(status(&archive.image(), &archive.config)),
         BackupCommand::ListBackups => json!(archive.list_backups().await?),
+        BackupCommand::ListBackupTopics { backup } => {
+            json!(archive.contents(&archive.find(&backup).await?).await?.topic_infos())
+        }
+        BackupCommand::ReadBackupPositions { backup, topic, part } => {
+            let contents = archive.contents(&archive.find(&backup).await?).await?;
+            json!(positions::read(archive, &contents, &topic, part).await?)
+        }
         BackupCommand::CheckObjectStore => {
             check(archive).await.unwrap_or_else(|fault| vec![fault.to_string()]).into()
         }

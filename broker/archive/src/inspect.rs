@@ -27,6 +27,10 @@ pub async fn inspect(
             let backups = objects.read_entries(&files, Vec::new()).await?;
             Ok(backups.iter().map(|backup| json!(backup.info)).collect())
         }
+        BackupCommand::ListBackupTopics { backup } => {
+            let backup = objects.find_backup(&backup, Vec::new()).await?;
+            Ok(json!(objects.contents(&backup).await?.topic_infos()))
+        }
         BackupCommand::VerifyBackup { backup, from, .. } => {
             let backup = objects.find_backup(&backup, Vec::new()).await?;
             Ok(json!(objects.verify(&backup, from).await?))

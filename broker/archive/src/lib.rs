@@ -34,6 +34,7 @@ mod limits;
 mod manifest;
 mod objects;
 mod peers;
+mod positions;
 mod rebuild;
 mod renewal;
 mod scrub;

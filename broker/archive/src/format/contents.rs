@@ -9,6 +9,7 @@ use synod_cluster::metadata::image::ConfigMap;
 use synod_cluster::metadata::{MetadataRecord, TopicId};
 use synod_cluster::text::shown;
 use synod_replica::partition::Position;
+use synod_wire::backup::SavedTopicInfo;
 
 use super::AccessKeys;
 use crate::fault::{Fault, Result};
@@ -106,6 +107,19 @@ impl Contents {
     pub(crate) fn topic(&self, name: &str) -> Result<&SavedTopic> {
         let missing = || Fault::Rejected(format!("the backup has no topic {}", shown(name)));
         self.topics.iter().find(|topic| topic.name == name).ok_or_else(missing)
+    }
+
+    pub(crate) fn topic_infos(&self) -> Vec<SavedTopicInfo> {
+        let info = |SavedTopic { name, partitions, .. }: &SavedTopic| SavedTopicInfo {
+            name: name.clone(),
+            partitions: partitions.len(),
+            records: partitions
+                .iter()
+                .map(|it| it.position.end.saturating_sub(it.position.start))
+                .sum(),
+            bytes: partitions.iter().map(SavedPartition::size).sum(),
+        };
+        self.topics.iter().map(info).collect()
     }
 
     /// All partitions, with their indexes.

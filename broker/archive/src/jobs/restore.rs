@@ -118,9 +118,6 @@ impl Run<'_> {
         let contents = self.archive.contents(backup).await?;
         let mut topic = SavedTopic { id, name: name.into(), ..contents.topic(source)?.clone() };
         self.keep_records(&mut topic.configs, &contents.topic_defaults);
-        self.note(
-            "group offsets and the states of queues are not restored with a single topic".into(),
-        );
         let has_open =
             topic.partitions.iter().any(|saved| saved.position.stable_end < saved.position.end);
         let is_needed = |name: &str| name == source || (has_open && name == TRANSACTIONS_TOPIC);

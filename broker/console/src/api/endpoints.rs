@@ -90,6 +90,8 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     endpoint("POST", "/mirrors/{mirror}/failover", "mirror failover", "Mirror"),
     endpoint("GET", "/backups", "backup list", "[Backup]").without(&["store"]),
     endpoint("GET", "/backups/status", "backup status", "BackupStatus"),
+    endpoint("GET", "/backups/{backup}/topics", "backup topics", "[BackupTopic]")
+        .without(&["store"]),
     endpoint("PUT", "/backups/{backup}", "backup create", "BackupJob"),
     endpoint("DELETE", "/backups/{backup}", "backup delete", "[Outcome]"),
     endpoint("POST", "/backups/{backup}/restore", "backup restore", "BackupJob"),

@@ -53,6 +53,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
         (Field::new("name", "Backup").hint("NAME, or NAME@CLUSTER").required().text())
         (Field::new("topic", "Topic").required().text())
         (Field::new("as", "New name").hint("The topic must not exist").placeholder("The same").text())
+        (Field::new("with-offsets", "Also restore its groups' offsets, and wait for that").checkbox())
     };
     let create = Field::new("name", "Name").required().text();
     let dialog = |title, action, submit, fields| {
@@ -124,8 +125,12 @@ pub(crate) async fn create(request: Request) -> Result<Response, Problem> {
 
 pub(crate) async fn restore(request: Request) -> Result<Response, Problem> {
     let line = CommandLine::new("backup restore").arg(request.params().required("name")?);
-    let line = with_options(line, request.params(), &["topic", "as"]).flag("no-wait");
-    Action::new("Restore topic", line).continuing().run(&request, link("backups", &[])).await
+    let line = with_options(line, request.params(), &["topic", "as"]);
+    let action = match request.params().flag("with-offsets") {
+        true => Action::new("Restore topic", line.flag("with-offsets")),
+        false => Action::new("Restore topic", line.flag("no-wait")).continuing(),
+    };
+    action.run(&request, link("backups", &[])).await
 }
 
 pub(crate) async fn cancel(request: Request) -> Result<Response, Problem> {

@@ -135,6 +135,8 @@ static OPERATIONS: &[Operation] = operations! {
         "archive_status": DescribeCluster, Reads, Audit::None;
         "list_backups": DescribeCluster, Reads, Audit::None;
         "check_object_store": DescribeCluster, Reads, Audit::None;
+        "list_backup_topics": AlterCluster, Reads, Audit::None;
+        "read_backup_positions": AlterCluster, Reads, Audit::None;
         "verify_backup": AlterCluster, Changes, Audit::None;
         "create_backup": AlterCluster, Changes, BACKUP_AUDIT;
         "restore_topic": AlterCluster, Changes, BACKUP_AUDIT;

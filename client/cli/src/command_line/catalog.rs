@@ -41,7 +41,7 @@ const COMMANDS: [(Effect, &str); 3] = [
          kv locks,lease describe,lease list,queue describe,queue list,quota list,topic describe,\
          topic list,transaction describe,transaction list,user list,mirror status,backup list,\
          backup status,queue peek,schema list,schema show,schema versions,schema diff,\
-         queue dead,topic pending,queue job",
+         queue dead,topic pending,queue job,backup topics",
     ),
     (
         Effect::Change,

@@ -1,5 +1,7 @@
 //! Synod's commands about backups and the object store. They travel as JSON in OperateCluster.
 
+use std::ops::Range;
+
 use serde::{Deserialize, Serialize};
 
 /// A backup is named `NAME`, or `NAME@CLUSTER` if several clusters have one of that name.
@@ -10,6 +12,16 @@ pub enum BackupCommand {
     ArchiveStatus,
     /// Returns a [`BackupInfo`] for each backup in the store, the oldest first.
     ListBackups,
+    /// Returns a [`SavedTopicInfo`] for each topic of a backup.
+    ListBackupTopics {
+        backup: String,
+    },
+    /// Returns the [`SavedPositions`] in a topic, from one partition of `__consumer_offsets`.
+    ReadBackupPositions {
+        backup: String,
+        topic: String,
+        part: u32,
+    },
     /// Has every broker write, list, read and delete an object. Returns the problems.
     CheckObjectStore,
     /// Returns the [`JobStatus`].
@@ -47,6 +59,25 @@ pub enum BackupCommand {
     CleanObjectStore(CleanupRequest),
     /// Ends the pause of retention that follows the restore of a cluster.
     ResumeRetention,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedTopicInfo {
+    pub name: String,
+    pub partitions: usize,
+    /// Offsets, which include markers and compacted records.
+    pub records: u64,
+    pub bytes: u64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedPositions {
+    /// The partitions of `__consumer_offsets` in the backup.
+    pub part_count: u32,
+    /// A consumer group, a partition, the committed offset and its metadata.
+    pub offsets: Vec<(String, i32, u64, String)>,
+    /// A queue, a partition, and offsets that it had finished.
+    pub finished: Vec<(String, u32, Range<u64>)>,
 }
 
 /// One pass of the cleanup.

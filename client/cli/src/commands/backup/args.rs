@@ -13,6 +13,8 @@ pub enum BackupCommand {
     /// List the backups in the object store, including those of other clusters
     #[command(visible_alias = "ls")]
     List(ListArgs),
+    /// List the topics of a backup
+    Topics(VerifyArgs),
     /// Show the running backup or restore, the latest ones, and the tiered topics
     Status(AdminArgs),
     /// Read all objects of a backup, and name those that are missing or corrupt
@@ -68,7 +70,7 @@ pub struct CreateArgs {
     pub(super) admin: AdminArgs,
 }
 
-/// Arguments of `backup verify`.
+/// Arguments of `backup topics` and `backup verify`.
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
     /// Name of the backup, or NAME@CLUSTER
@@ -93,6 +95,9 @@ pub struct RestoreArgs {
     /// Return once the restore has begun
     #[arg(long)]
     pub(super) no_wait: bool,
+    /// Also restore where its consumer groups and queues stood; stop their consumers first
+    #[arg(long, conflicts_with = "no_wait")]
+    pub(super) with_offsets: bool,
     /// Restore without the records of missing or corrupt objects, and name their offsets
     #[arg(long)]
     pub(super) skip_corrupt: bool,

@@ -5,7 +5,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use synod_client::admin::Admin;
-use synod_wire::backup::{BackupCommand as Command, BackupInfo, Verified};
+use synod_wire::backup::{BackupCommand as Command, BackupInfo, SavedTopicInfo, Verified};
 
 use super::args::{ListArgs, StoreArgs, VerifyArgs};
 use super::send_again;
@@ -59,6 +59,29 @@ pub(super) async fn list(
     let source = Source::new(store, &admin, read).await?;
     let backups: Vec<BackupInfo> = source.send(Command::ListBackups).await?;
     admin.report(backups, |it| print_list(it))
+}
+
+pub(super) async fn topics(
+    VerifyArgs { name, store, admin }: VerifyArgs,
+    read: Option<ReadStore>,
+) -> Result<(), Failure> {
+    let source = Source::new(store, &admin, read).await?;
+    let topics: Vec<SavedTopicInfo> =
+        source.send(Command::ListBackupTopics { backup: name }).await?;
+    admin.report(topics, |topics| {
+        let row = |it: &SavedTopicInfo| {
+            [
+                it.name.clone(),
+                it.partitions.to_string(),
+                it.records.to_string(),
+                bytes(Some(it.bytes)),
+            ]
+        };
+        print_table(
+            ["TOPIC", "PARTITIONS", "RECORDS", "SIZE"],
+            &Vec::from_iter(topics.iter().map(row)),
+        )
+    })
 }
 
 #[derive(Default, Serialize)]

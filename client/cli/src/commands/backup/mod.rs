@@ -4,13 +4,14 @@ mod args;
 mod deletion;
 mod inspect;
 mod job;
+mod restore;
 mod show;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 pub use args::BackupCommand;
-use args::{CreateArgs, RestoreArgs};
+use args::CreateArgs;
 use futures_util::future::LocalBoxFuture;
 use inspect::ReadStore;
 use serde::de::DeserializeOwned;
@@ -46,16 +47,8 @@ async fn dispatch(command: BackupCommand, read: Option<ReadStore>) -> Result<(),
         BackupCommand::Create(CreateArgs { name, wait, full, admin }) => {
             job::begin(&admin, Command::CreateBackup { name, full }, wait).await
         }
-        BackupCommand::Restore(args) => {
-            let RestoreArgs { name: backup, topic, new_name, no_wait, skip_corrupt, admin } = args;
-            let name = new_name.unwrap_or_else(|| topic.clone());
-            job::begin(
-                &admin,
-                Command::RestoreTopic { backup, topic, name, skip_corrupt },
-                !no_wait,
-            )
-            .await
-        }
+        BackupCommand::Restore(args) => Box::pin(restore::run(args)).await,
+        BackupCommand::Topics(args) => inspect::topics(args, read).await,
         BackupCommand::Status(args) => {
             let status = send(&args.admin().await?, Command::ArchiveStatus).await?;
             args.report(status, show::print_status)
