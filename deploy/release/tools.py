@@ -14,7 +14,7 @@ from process import REPOSITORY, Argument, expect, report, run
 
 DIRECTORY = REPOSITORY / "target/packaging/tools"
 
-RUST_VERSION = "1.94.0"
+RUST_VERSION = "1.100.1"
 ZIG_VERSION = "0.17.1"
 
 
@@ -57,13 +57,20 @@ def conda(name: str, *packages: str) -> Path:
 def rust() -> Path:
     """The directory of `cargo` and `rustc`, with the standard library of every target."""
     targets = [architecture.target for architecture in (MACOS, *ARCHITECTURES)]
-    libraries = [f"rust-std-{target}={RUST_VERSION}" for target in targets]
-    return conda("rust", f"rust={RUST_VERSION}", *libraries) / "bin"
+    options = ["--profile=minimal", "--component=llvm-tools", f"--target={','.join(targets)}"]
+
+    def install(directory: Path) -> None:
+        expect(shutil.which("rustup"), "cannot find rustup, which installs the Rust toolchain")
+        rustup = ["env", f"RUSTUP_HOME={directory}", "rustup", "toolchain", "install"]
+        run(*rustup, "--no-self-update", *options, RUST_VERSION)
+
+    home = once("rust", (RUST_VERSION, *options), install)
+    return home / f"toolchains/{RUST_VERSION}-{HOST.target}/bin"
 
 
 def zig() -> list[Path]:
     """The directories of `cargo-zigbuild` and `zig`, which links against any version of glibc."""
-    packages = ("cargo-zigbuild==0.24.1", f"ziglang=={ZIG_VERSION}")
+    packages = ("cargo-zigbuild==0.25.1", f"ziglang=={ZIG_VERSION}")
     pip = [sys.executable, "-m", "pip", "install", "--quiet", "--no-deps", "--no-compile"]
     directory = once("zig", packages, lambda it: run(*pip, "--target", it, *packages))
     return [directory / "bin", directory / "ziglang"]

@@ -74,7 +74,7 @@ pub(crate) fn encode_block(base: u64, number: u32, entries: &[IndexEntry]) -> Ve
     out[8..16].copy_from_slice(&base.to_le_bytes());
     out[16..20].copy_from_slice(&number.to_le_bytes());
     out[20..24].copy_from_slice(&(entries.len() as u32).to_le_bytes());
-    for (entry, raw) in entries.iter().zip(out[HEAD_SIZE..].chunks_exact_mut(ENTRY_SIZE)) {
+    for (entry, raw) in entries.iter().zip(out[HEAD_SIZE..].as_chunks_mut::<ENTRY_SIZE>().0) {
         raw[..4].copy_from_slice(&entry.offset_delta.to_le_bytes());
         raw[4..8].copy_from_slice(&entry.position.to_le_bytes());
         raw[8..].copy_from_slice(&entry.max_timestamp_before.to_le_bytes());
@@ -95,7 +95,7 @@ pub(crate) fn decode_block(bytes: &[u8], base: u64, number: u32) -> Option<Vec<I
     }
     let count = usize::try_from(u32_at(bytes, 20)).ok()?;
     let raw = bytes.get(HEAD_SIZE..HEAD_SIZE + count.checked_mul(ENTRY_SIZE)?)?;
-    let entries: Vec<_> = raw.chunks_exact(ENTRY_SIZE).map(entry_of).collect();
+    let entries: Vec<_> = raw.as_chunks().0.iter().map(entry_of).collect();
     let rising = entries.windows(2).all(|w| {
         w[0].offset_delta < w[1].offset_delta
             && w[0].position < w[1].position
@@ -106,7 +106,7 @@ pub(crate) fn decode_block(bytes: &[u8], base: u64, number: u32) -> Option<Vec<I
 
 /// The first entry of a block, unchecked: a cheap guide for a binary search over blocks.
 pub(crate) fn first_entry(block: &[u8]) -> Option<IndexEntry> {
-    block.get(HEAD_SIZE..HEAD_SIZE + ENTRY_SIZE).map(entry_of)
+    block.get(HEAD_SIZE..)?.first_chunk().map(entry_of)
 }
 
 impl Footer {
@@ -143,7 +143,7 @@ impl Footer {
     }
 }
 
-fn entry_of(raw: &[u8]) -> IndexEntry {
+fn entry_of(raw: &[u8; ENTRY_SIZE]) -> IndexEntry {
     IndexEntry {
         offset_delta: u32_at(raw, 0),
         position: u32_at(raw, 4),

@@ -36,7 +36,7 @@ pub struct SyncJob {
 /// The files that must be synced to make a log durable without the WAL.
 pub(crate) struct FileSync {
     /// In order of base offset, because earlier segments must be durable first.
-    pub(crate) segments: SmallVec<[Arc<Segment>; 1]>,
+    pub(crate) segments: SmallVec<Arc<Segment>, 1>,
     /// Set if a directory entry may not be durable.
     pub(crate) dir: Option<(Arc<dyn Storage>, PathBuf)>,
     pub(crate) epochs: Option<(Arc<EpochsFile>, EpochsExtension)>,

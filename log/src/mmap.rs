@@ -100,7 +100,7 @@ struct Place<'a>(&'a AtomicUsize);
 impl Place<'_> {
     fn take(count: &AtomicUsize, limit: usize) -> Option<Place<'_>> {
         let increment = |taken| (taken < limit).then_some(taken + 1);
-        count.fetch_update(Ordering::Relaxed, Ordering::Relaxed, increment).ok()?;
+        count.try_update(Ordering::Relaxed, Ordering::Relaxed, increment).ok()?;
         Some(Place(count))
     }
 }

@@ -433,7 +433,7 @@ impl Segment {
             batches = rest;
         }
         for some in batches.chunks(WRITE_BATCH_COUNT) {
-            let parts: SmallVec<[_; 8]> = some.iter().flat_map(Batch::parts).collect();
+            let parts: SmallVec<_, 8> = some.iter().flat_map(Batch::parts).collect();
             opened.file.write_at(&parts, position)?;
             position += some.iter().map(|b| b.size() as u64).sum::<u64>();
         }

@@ -73,7 +73,7 @@ impl Hub {
 
     pub(crate) fn serve(&self, request: &Bytes, reply: Reply<Bytes>) {
         let encode =
-            |response: Result<Bytes>| postcard::to_allocvec(&response).unwrap_or_default().into();
+            |response: Result<Bytes>| postcard::to_vec(&response).unwrap_or_default().into();
         self.send(reply.map(encode), |reply| {
             Event::Peer(request.slice(size_of_val(&KIND)..), reply)
         });

@@ -77,8 +77,9 @@ impl Archive {
         broker: BrokerId,
         call: &Request,
     ) -> Result<T> {
-        let body =
-            postcard::to_extend(call, KIND.to_be_bytes().to_vec()).map_err(unavailable)?.into();
+        let mut body = KIND.to_be_bytes().to_vec();
+        postcard::to_extend(call, &mut body).map_err(unavailable)?;
+        let body = Bytes::from(body);
         let target = Target { broker, partition: None, timeout_ms: self.timeout_ms(), grace_ms: 0 };
         let response = request(|reply| {
             if broker == self.calls.broker() {

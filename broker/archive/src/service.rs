@@ -84,7 +84,7 @@ fn dispatch(archive: Rc<Archive>, cache: Arc<Cache>, event: Event) {
 
 async fn serve_peer(archive: &Rc<Archive>, request: &[u8]) -> Result<Bytes> {
     fn encode(response: Result<impl Serialize>) -> Result<Bytes> {
-        Ok(postcard::to_allocvec(&response?).map_err(unavailable)?.into())
+        Ok(postcard::to_vec(&response?).map_err(unavailable)?.into())
     }
     match postcard::from_bytes(request).map_err(unavailable)? {
         Request::Ping => encode(Ok(())),

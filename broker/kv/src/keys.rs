@@ -37,7 +37,7 @@ pub(super) fn version(Place { revision, index }: Place) -> Key {
 /// The first past version of a key from here on is its last one up to the revision.
 pub(super) fn past(key: &[u8], revision: i64) -> Key {
     let mut past = past_of(key);
-    past.extend_from_slice(&number(!revision));
+    past.extend(&number(!revision));
     past
 }
 
@@ -84,7 +84,7 @@ pub(super) fn attached(lease: i64, key: &[u8]) -> Key {
 
 pub(super) fn attached_to(lease: i64) -> Range<Key> {
     let KeyRange { key, end } = KeyRange::prefixed(&attached(lease, b""));
-    Key::from_slice(&key)..Key::from_slice(&end)
+    Key::from(&key[..])..Key::from(&end[..])
 }
 
 pub(super) fn attached_of(key: &[u8]) -> Bytes {
@@ -117,7 +117,7 @@ fn bounds(range: &KeyRange, first_of: fn(&[u8]) -> Key, kind: u8) -> Range<Key> 
 fn join(kind: u8, parts: &[&[u8]]) -> Key {
     let mut key = Key::with_capacity(1 + parts.iter().map(|part| part.len()).sum::<usize>());
     key.push(kind);
-    parts.iter().for_each(|part| key.extend_from_slice(part));
+    parts.iter().for_each(|part| key.extend(*part));
     key
 }
 

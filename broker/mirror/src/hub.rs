@@ -111,7 +111,7 @@ impl Hub {
     pub fn route(self: &Arc<Self>) -> Route {
         let hub = self.clone();
         Route::new(STATUS_CALL, move |_, _, reply| {
-            reply.send(postcard::to_allocvec(&*hub.status()).unwrap_or_default().into());
+            reply.send(postcard::to_vec(&*hub.status()).unwrap_or_default().into());
         })
     }
 

@@ -167,7 +167,8 @@ impl Client {
             return Some(answer);
         }
         let image = self.calls.image();
-        let body = postcard::to_extend(query, REPLICA_CALL.to_be_bytes().to_vec()).ok()?;
+        let mut body = REPLICA_CALL.to_be_bytes().to_vec();
+        postcard::to_extend(query, &mut body).ok()?;
         let replicas = image.topic(SCHEMAS_TOPIC)?.partition(0)?.replicas.iter().copied();
         for broker in
             replicas.filter(|broker| *broker != self.calls.broker() && image.is_live(*broker))

@@ -82,9 +82,7 @@ impl Record {
 }
 
 fn encoded(value: &impl Serialize) -> Option<Vec<u8>> {
-    Some(
-        postcard::to_allocvec(value).expect("these types have a known length, and memory suffices"),
-    )
+    Some(postcard::to_vec(value).expect("these types have a known length, and memory suffices"))
 }
 
 fn value<T: DeserializeOwned>(record: &EncodedRecord) -> Result<Option<T>, StateError> {

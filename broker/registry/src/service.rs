@@ -81,7 +81,7 @@ impl Hub {
         let of_replica = Route::new(REPLICA_CALL, move |_, incoming, reply| {
             let query = postcard::from_bytes(&incoming.body[size_of::<i16>()..]).ok();
             let answer = query.and_then(|query| hub.answer(&query));
-            reply.send(postcard::to_allocvec(&answer).unwrap_or_default().into());
+            reply.send(postcard::to_vec(&answer).unwrap_or_default().into());
         });
         [Route::of::<Read>(), Route::of::<Write>(), of_replica]
     }

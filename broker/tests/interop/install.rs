@@ -176,7 +176,7 @@ pub(crate) fn java() -> String {
     let oracle = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/oracle");
     let recipe = fs::read_to_string(oracle.join("pom.xml")).expect("the oracle's pom.xml");
     let dir = once("java", &recipe, |dir| {
-        let hint = "the jars cannot be resolved (are Java 17, Maven and the repository there?)";
+        let hint = "the jars cannot be resolved (are Java 25, Maven and the repository there?)";
         run(Command::new(oracle.join("oracle")).arg("jars").env("TEST_ORACLE_DIR", dir), hint);
     });
     format!("{}/jars/*", dir.display())
@@ -220,7 +220,11 @@ fn with_jars(name: &str, artifacts: &[String]) -> String {
     let dir = once(name, &artifacts.concat(), |dir| {
         for artifact in artifacts {
             let mut maven = Command::new("mvn");
-            maven.args(["-q", "-B", "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy"]);
+            maven.args([
+                "-q",
+                "-B",
+                "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy",
+            ]);
             maven.arg(format!("-Dartifact={artifact}"));
             maven.arg(format!("-DoutputDirectory={}", dir.display()));
             run(maven.current_dir(dir), "Maven cannot fetch a jar (is the repository reachable?)");

@@ -71,7 +71,7 @@ fn licences_and_dictionaries_come_back_unchanged() {
 
 /// Every line with its end.
 fn joined(lines: &[Vec<u8>]) -> Vec<u8> {
-    lines.iter().flat_map(|line| line.iter().copied().chain([b'\n'])).collect()
+    lines.iter().flat_map(|line| line.iter().copied().chain(*b"\n")).collect()
 }
 
 /// Runs Synod's own command line; it must work. Returns its standard output.

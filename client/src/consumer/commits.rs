@@ -117,7 +117,7 @@ impl Consumer {
             let place = position.to_commit(offset);
             let place = match &self.commits.committer {
                 Some(committer) => committer.progress().reach(partition, place),
-                None => Some(place).filter(|_| self.commits.done.get(partition) != Some(&offset)),
+                None => (self.commits.done.get(partition) != Some(&offset)).then_some(place),
             };
             offsets.extend(place.map(|place| (partition.clone(), place)));
         }

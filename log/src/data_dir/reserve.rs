@@ -60,7 +60,7 @@ impl SpaceReserve {
     pub fn admits(&self, priority: SpacePriority, size: u64) -> bool {
         // The WAL may grow by as much as the segment.
         let cost = size.saturating_mul(2).saturating_add(PREALLOCATED_SIZE);
-        if self.credit.fetch_update(Relaxed, Relaxed, |credit| credit.checked_sub(cost)).is_ok() {
+        if self.credit.try_update(Relaxed, Relaxed, |credit| credit.checked_sub(cost)).is_ok() {
             return true;
         }
         let total_size = self.storage.total_size(&self.path);

@@ -218,7 +218,7 @@ impl Notes {
         }
         let u64_at = |at: usize| Some(u64::from_le_bytes(*checked.get(at..)?.first_chunk()?));
         let (count, refused) = (usize::from(checked[16]), checked[17] == 1);
-        let starts = checked[26..].chunks_exact(START_SIZE).take(count).map(|start| {
+        let starts = checked[26..].as_chunks::<START_SIZE>().0.iter().take(count).map(|start| {
             let (number, random) = start.split_first_chunk()?;
             Some(Start { number: u64::from_le_bytes(*number), random: random.try_into().ok()? })
         });

@@ -15,7 +15,7 @@ use crate::segment::{Opened, Segment, seal};
 use crate::waiting;
 
 /// One element for each segment of an append, which nearly always has only one.
-type PerSegment<T> = SmallVec<[T; 1]>;
+type PerSegment<T> = SmallVec<T, 1>;
 
 /// Batches of one append that go into one segment.
 struct Part {

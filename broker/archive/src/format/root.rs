@@ -61,9 +61,9 @@ mod tests {
         let dated = Extent { uploaded_ms: 500, ..leaf(0..10) };
         for (root, is_dated) in [(None, false), (Some(leaf(0..10)), false), (Some(dated), true)] {
             let root = Root(root);
-            let bytes = postcard::to_allocvec(&root).unwrap();
+            let bytes = postcard::to_vec(&root).unwrap();
             assert_eq!(postcard::from_bytes::<Root>(&bytes).unwrap(), root);
-            assert_eq!(bytes == postcard::to_allocvec(&root.0).unwrap(), !is_dated);
+            assert_eq!(bytes == postcard::to_vec(&root.0).unwrap(), !is_dated);
             let json = serde_json::to_vec(&root).unwrap();
             assert_eq!(serde_json::from_slice::<Option<Extent>>(&json).unwrap(), root.0);
             assert_eq!(serde_json::from_slice::<Root>(&json).unwrap(), root);

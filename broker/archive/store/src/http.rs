@@ -69,7 +69,7 @@ impl Connector {
 
 fn tunnel(url: &str, tcp: TcpConnector) -> Result<Tunnel<TcpConnector>, Box<dyn Error>> {
     // The matcher only serves to parse the URL and to encode its credentials.
-    let proxy = Matcher::builder().all(url).build().intercept(&"https://store".parse()?);
+    let proxy = Matcher::builder().all(url).build_lossy().intercept(&"https://store".parse()?);
     let proxy = proxy.filter(|it| it.uri().port().is_some());
     let proxy = proxy.ok_or("object_store.proxy_url has no valid host and port")?;
     let tunnel = Tunnel::new(proxy.uri().clone(), tcp);

@@ -153,7 +153,7 @@ fn elect(
         let able =
             leadership.can_lead(first, &known.replicas) && (first == known.leader || may_take_over);
         let message = "The preferred leader was not available.";
-        (Some(first).filter(|_| able), (Kind::PreferredLeaderNotAvailable, message))
+        (able.then_some(first), (Kind::PreferredLeaderNotAvailable, message))
     } else {
         let other = || leadership.choose(topic.id, &known.replicas, Some(known.leader));
         let message = "No replica that can reach a majority of the replicas was available.";

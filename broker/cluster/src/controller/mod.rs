@@ -129,8 +129,9 @@ impl ControllerContext {
         Ok(Self {
             broker: BrokerId(config.node_id),
             partition_count: config.num_partitions,
-            replication_factor: Some(config.default_replication_factor)
-                .filter(|_| config.is_chosen("default_replication_factor")),
+            replication_factor: config
+                .is_chosen("default_replication_factor")
+                .then_some(config.default_replication_factor),
             partition_limit: config.limits.partitions,
             acls_limit: config.memory.acls.0,
             replacement_delay: Some(config.broker_replacement_delay).filter(|it| !it.is_zero()),

@@ -27,7 +27,7 @@ use synod_cluster::state_log::checkpoint::CheckpointDir;
 use table::{Footer, SUFFIX, Table};
 
 /// Most are short, and compared without a look elsewhere in memory.
-pub(super) type Key = SmallVec<[u8; 32]>;
+pub(super) type Key = SmallVec<u8, 32>;
 
 /// A key with its value, or without if it is removed.
 pub(super) type Entry = (Key, Option<Bytes>);

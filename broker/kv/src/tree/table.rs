@@ -209,7 +209,7 @@ fn split_entry(mut bytes: &[u8]) -> Option<(&[u8], Option<&[u8]>, &[u8])> {
 
 fn take_entry(block: &mut Bytes) -> Option<Entry> {
     let (key, value, rest) = split_entry(block)?;
-    let entry = (Key::from_slice(key), value.map(|value| block.slice_ref(value)));
+    let entry = (Key::from(key), value.map(|value| block.slice_ref(value)));
     block.advance(block.len() - rest.len());
     Some(entry)
 }

@@ -22,7 +22,7 @@ fn key(random: &mut Random) -> Key {
 }
 
 fn live(tree: &Tree, from: Key) -> Model {
-    let entries = tree.scan(from..Key::from_slice(b"\xff"));
+    let entries = tree.scan(from..Key::from(b"\xff"));
     entries.filter_map(|(key, value)| Some((key, value?))).collect()
 }
 
@@ -111,7 +111,7 @@ fn removed_entries_leave_the_files_and_most_absent_keys_need_no_read() {
 #[test]
 fn tables_are_not_merged_where_the_disk_has_little_space() {
     let ((storage, dir), mut tree) = (disk(1), Tree::default());
-    let key = |number: u32| Key::from_slice(&number.to_be_bytes());
+    let key = |number: u32| Key::from(&number.to_be_bytes());
     (0..1000).for_each(|number| tree.insert(key(number), vec![0; 1000].into()));
     save(&mut tree, &dir, 1);
     storage.set_capacity(Some(tree.tables[0].size() * 3 / 2));

@@ -121,7 +121,7 @@ impl Cache {
         if !self.is_loading {
             let (log, end) = (step.log.local().clone(), step.high_watermark);
             let size = if need.is_sequential && step.may_cache() { LOAD_SIZE } else { 0 };
-            let seek = Some(Seek::offset(offset, size)).filter(|_| step.log.is_remote(offset));
+            let seek = step.log.is_remote(offset).then(|| Seek::offset(offset, size));
             let remote = match seek.map(|it| step.log.poll_remote(it)) {
                 None => None,
                 Some(Poll::Ready(Ok(Some(remote)))) => Some(remote),

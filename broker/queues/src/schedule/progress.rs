@@ -92,8 +92,9 @@ pub(super) struct Rounds {
 
 impl Progress {
     pub(super) fn encode(&self) -> Bytes {
-        let encoded = postcard::to_extend(&(self, self.rounds), vec![FORMAT]);
-        encoded.unwrap_or_else(|error| unreachable!("a vector grows as needed: {error}")).into()
+        let mut encoded = vec![FORMAT];
+        postcard::to_extend(&(self, self.rounds), &mut encoded).expect("a vector grows as needed");
+        encoded.into()
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Option<Progress> {

@@ -161,7 +161,7 @@ impl Request<'_> {
 
 fn topic_of(subject: &str) -> Option<&str> {
     let topic = subject.strip_suffix("-value").or(subject.strip_suffix("-key"));
-    Some(topic.unwrap_or(subject)).filter(|_| !subject.is_empty())
+    (!subject.is_empty()).then_some(topic.unwrap_or(subject))
 }
 
 fn json(value: &impl Serialize) -> Result<String> {

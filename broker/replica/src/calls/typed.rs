@@ -66,11 +66,12 @@ impl Calls {
 }
 
 fn encode(kind: i16, key: PartitionKey, call: impl Serialize) -> Option<Bytes> {
-    postcard::to_extend(&(key.topic, key.partition, call), kind.to_be_bytes().to_vec())
+    let mut body = kind.to_be_bytes().to_vec();
+    postcard::to_extend(&(key.topic, key.partition, call), &mut body)
         .inspect_err(
             |error| tracing::error!(kind, %error, "internal error: cannot encode a request"),
         )
-        .map(Bytes::from)
+        .map(|()| body.into())
         .ok()
 }
 
@@ -97,7 +98,7 @@ impl Route {
             ) {
                 Ok((topic, partition, call)) => {
                     let encode = |response: C::Response| {
-                        postcard::to_allocvec(&Some(response)).map(Bytes::from).unwrap_or_default()
+                        postcard::to_vec(&Some(response)).map(Bytes::from).unwrap_or_default()
                     };
                     call.serve(PartitionKey { topic, partition }, calls, reply.map(encode));
                 }

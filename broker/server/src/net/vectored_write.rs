@@ -83,7 +83,7 @@ impl<'a> Segments<'a> {
     }
 
     /// The slices for the next write, limited in count and total size.
-    fn slices(&self) -> SmallVec<[IoSlice<'a>; 4]> {
+    fn slices(&self) -> SmallVec<IoSlice<'a>, 4> {
         let mut slices = SmallVec::with_capacity(WRITE_SLICES.min(self.rest.len()));
         let (mut skip, mut remaining) = (self.skip, SOCKET_WRITE_SIZE);
         for piece in self.rest.iter().take(WRITE_SLICES) {

@@ -14,6 +14,7 @@
 //! that brokers can report a version mismatch. The checksum is verified as soon as the header has
 //! arrived, so the reader never waits for a payload whose length is corrupt.
 
+use std::convert::Infallible;
 use std::io;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -196,11 +197,11 @@ impl Decoder for FrameDecoder {
 pub(super) fn encode_head(
     kind: Kind,
     payload_size: usize,
-    header: impl FnOnce(Vec<u8>) -> Result<Vec<u8>, postcard::Error>,
+    header: impl FnOnce(&mut Vec<u8>) -> Result<(), HeaderError>,
 ) -> Result<Bytes, EncodeError> {
     let mut head = Vec::with_capacity(USUAL_HEAD_SIZE);
     head.resize(PREFIX_SIZE, 0);
-    let mut head = header(head).map_err(EncodeError::Header)?;
+    header(&mut head).map_err(EncodeError::Header)?;
     let header_size = head.len() - PREFIX_SIZE;
     if header_size > PEER_HEADER_SIZE || payload_size > PEER_PAYLOAD_SIZE {
         return Err(EncodeError::TooLarge);
@@ -218,13 +219,15 @@ pub(super) fn encode_head(
     Ok(head.into())
 }
 
+type HeaderError = postcard::SerializerError<Infallible, Infallible>;
+
 /// Why a frame cannot be made.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum EncodeError {
     #[error("the message exceeds the maximum frame size")]
     TooLarge,
     #[error("{0}")]
-    Header(postcard::Error),
+    Header(HeaderError),
 }
 
 fn header_size(prefix: &[u8; PREFIX_SIZE]) -> usize {
@@ -245,9 +248,9 @@ mod tests {
     use super::*;
 
     fn frame(header: &[u8], payload: &[u8]) -> Vec<u8> {
-        let head = encode_head(Kind::Messages, payload.len(), |mut head| {
+        let head = encode_head(Kind::Messages, payload.len(), |head| {
             head.extend_from_slice(header);
-            Ok(head)
+            Ok(())
         });
         [&head.expect("small")[..], payload].concat()
     }
@@ -346,12 +349,12 @@ mod tests {
 
     #[test]
     fn encoding_an_oversized_frame_fails() {
-        let oversized = |mut head: Vec<u8>| {
+        let oversized = |head: &mut Vec<u8>| {
             head.resize(PREFIX_SIZE + PEER_HEADER_SIZE + 1, 0);
-            Ok(head)
+            Ok(())
         };
         assert_eq!(encode_head(Kind::Messages, 0, oversized), Err(EncodeError::TooLarge));
-        let found = encode_head(Kind::Messages, PEER_PAYLOAD_SIZE + 1, Ok);
+        let found = encode_head(Kind::Messages, PEER_PAYLOAD_SIZE + 1, |_| Ok(()));
         assert_eq!(found, Err(EncodeError::TooLarge));
     }
 

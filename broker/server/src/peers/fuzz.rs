@@ -18,7 +18,10 @@ pub fn peer(input: &[u8]) -> bool {
     let Some((payload_size, rest)) = input.split_first() else { return is_accepted };
     let (header, payload) = rest.split_at(rest.len().saturating_sub(usize::from(*payload_size)));
     for kind in [Kind::Hello, Kind::Reply, Kind::Messages] {
-        let head = encode_head(kind, payload.len(), |head| Ok([&head, header].concat()));
+        let head = encode_head(kind, payload.len(), |head| {
+            head.extend_from_slice(header);
+            Ok(())
+        });
         let Ok(head) = head else { break };
         is_accepted |= frames(&[&head, payload].concat()).iter().any(check);
     }

@@ -96,7 +96,7 @@ pub(super) fn pack(
     let messages: Vec<Envelope> =
         messages.into_iter().map(|message| Envelope::take(message, &mut segments)).collect();
     let mut header = Header { session: sequence.session, number: sequence.next, messages };
-    let head = encode_head(Kind::Messages, size, |mut head| {
+    let head = encode_head(Kind::Messages, size, |head| {
         head.reserve(count * USUAL_ENVELOPE_SIZE);
         postcard::to_extend(&header, head)
     });

@@ -252,7 +252,7 @@ async fn to_shards(
     share: InboundShare,
     shards: &[ShardHandle],
 ) -> Result<(), FrameError> {
-    let mut by_shard: SmallVec<[Vec<PartitionMessage>; 8]> =
+    let mut by_shard: SmallVec<Vec<PartitionMessage>, 8> =
         shards.iter().map(|_| Vec::new()).collect();
     if let Some(ControlMessage::Partition(first)) = messages.first() {
         // Between brokers with as many shards, all messages are for the same one.

@@ -62,7 +62,7 @@ fn entries(batches: Bytes) -> Result<Vec<(u64, Entry)>, Violation> {
             all.extend(marker.map(|marker| (header.base_offset.cast_unsigned(), marker)));
             continue;
         }
-        let producer = Some(header.producer_id).filter(|_| header.is_transactional());
+        let producer = header.is_transactional().then_some(header.producer_id);
         for record in batch.records(1 << 20).map_err(wrong)? {
             let record = record.map_err(wrong)?;
             let entry = Entry::Record(producer, record.key.unwrap_or_default(), record.value);

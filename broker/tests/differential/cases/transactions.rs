@@ -401,7 +401,7 @@ fn group_offsets(run: &mut Run, id: &str, who: Who, topic: &str) {
         Ok(response.topics[0].partitions[0].error_code)
     });
     run.note("transactions, commit offsets", answer);
-    let of_a_member = commit.with_generation_id(4).with_member_id(text("m"));
+    let of_a_member = commit.with_generation_id_or_member_epoch(4).with_member_id(text("m"));
     let answer = insist(|| {
         let response = run.call(3, &of_a_member)?;
         Ok(response.topics[0].partitions[0].error_code)

@@ -23,7 +23,7 @@ impl Balancer {
         world.brokers.nodes().for_each(|node| balancer.add(world, node));
         let backends = balancer.backends.clone();
         world.runtime.spawn(async move {
-            for turn in 0.. {
+            for turn in 0..=usize::MAX {
                 let (mut client, _) = listener.accept().await.expect("a connection");
                 let backends = backends.lock().await;
                 let address = backends.values().nth(turn % backends.len()).expect("a broker");

@@ -92,8 +92,8 @@ impl StateRecord {
             let size = 64 + stored.state.as_ref().map_or(0, |it| it.data.len());
             let mut value = Vec::with_capacity(size);
             value.put_i16(VALUE_VERSION);
-            let encoded = postcard::to_extend(stored, value);
-            encoded.unwrap_or_else(|error| unreachable!("cannot encode a state: {error}")).into()
+            postcard::to_extend(stored, &mut value).expect("a state has a known length");
+            value.into()
         });
         EncodedRecord { key: Some(key.into()), value }
     }

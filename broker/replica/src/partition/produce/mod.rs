@@ -252,7 +252,7 @@ impl Partition {
     ) -> Result<(), PartitionError> {
         let Some(first) = written.first() else { return Ok(()) };
         let (base, end) = (first.base_offset(), self.log.end());
-        let proposals: SmallVec<[Proposal; 4]> =
+        let proposals: SmallVec<Proposal, 4> =
             written.iter().filter_map(payload::proposal).collect();
         self.transit.in_hand.take(written);
         self.transit.written_ahead = Some(end);

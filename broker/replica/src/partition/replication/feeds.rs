@@ -73,7 +73,7 @@ impl Partition {
         if !self.has_flow_control() {
             return false;
         }
-        let mut statuses: SmallVec<[FeedStatus; 4]> = self.replica.feeds().collect();
+        let mut statuses: SmallVec<FeedStatus, 4> = self.replica.feeds().collect();
         if statuses.is_empty() {
             return false;
         }

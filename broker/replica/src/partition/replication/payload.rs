@@ -49,7 +49,7 @@ pub(crate) fn proposal(batch: &Batch) -> Option<paxos::Proposal> {
 }
 
 /// Batches that are in the log and not proposed yet. A turn rarely has many for one partition.
-pub(crate) type Written = SmallVec<[Batch; 2]>;
+pub(crate) type Written = SmallVec<Batch, 2>;
 
 /// The batches being proposed, kept in memory so that the resulting messages need not read them
 /// back from the log or verify them again.

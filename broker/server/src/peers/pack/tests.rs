@@ -238,10 +238,10 @@ proptest! {
         header in prop::collection::vec(any::<u8>(), 0..200),
         payload in prop::collection::vec(any::<u8>(), 0..50),
     ) {
-        let head = encode_head(Kind::Messages, payload.len(), |mut head| {
+        let head = encode_head(Kind::Messages, payload.len(), |head| {
             head.extend_from_slice(&[7, 0]);
             head.extend_from_slice(&header);
-            Ok(head)
+            Ok(())
         });
         let _ = decode(&[&head.expect("small")[..], &payload].concat());
     }

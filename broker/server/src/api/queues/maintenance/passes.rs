@@ -64,7 +64,7 @@ impl Work {
 
 pub(super) async fn run(broker: &Broker) {
     let mut work = Work::default();
-    for number in 0u64.. {
+    for number in 0..=u64::MAX {
         sleep(PASS_INTERVAL).await;
         broker.recent_workers().forget_idle();
         let image = broker.image();
