@@ -8,6 +8,7 @@ mod corruption;
 mod faults;
 mod minio;
 mod partial;
+mod positions;
 mod restoring;
 mod restricted_keys;
 mod s3_options;

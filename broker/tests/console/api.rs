@@ -43,6 +43,7 @@ fn backups(api: &Api, store: &Path) {
     api.call(r#"POST /topics/saved/records {"value": "a"}"#);
     assert_eq!(api.ok(r#"PUT /backups/status {"wait": true}"#)["state"], "succeeded");
     assert_eq!(api.ok("GET /backups")[0]["name"], "status");
+    assert!(api.ok("GET /backups/status/topics").to_string().contains("saved"));
     let status = api.ok("GET /backups/status");
     assert_eq!(status["last_backup"]["name"], "status");
     api.ok(r#"POST /backups/status/restore {"topic": "saved", "as": "copy"}"#);
@@ -105,6 +106,10 @@ fn topics(api: &Api) {
     api.ok(r#"PUT /topics/later {"config": ["schedule.target=orders"]}"#);
     api.ok(r#"PUT /topics/compacted {"config": {"cleanup.policy": "compact"}}"#);
     eventually(|| api.ok("GET /topics/later")[0]["partitions"][0]["schedule"]["pending"] == 0);
+    api.call(r#"POST /topics/later/records {"value": "a", "headers": {"synod-delay": "1h"}}"#);
+    assert_eq!(api.ok("GET /topics/later/pending")[0]["record"]["value"], "a");
+    api.ok(r#"POST /topics/later/cancel {"position": "0:0"}"#);
+    assert_eq!(api.ok("GET /topics/later/pending"), json!([]));
     api.ok("GET /topics/compacted?all=true");
 }
 
@@ -140,6 +145,12 @@ fn queues(api: &Api, broker: &Broker) {
     api.ok("POST /queues/jobs/resume");
     assert_eq!(api.ok("POST /queues/jobs/redrive"), json!({"moved": 1, "skipped": 0}));
     api.ok("PUT /queues/idle");
+    assert_eq!(api.call(r#"POST /topics/idle/records {"value": "a"}"#).status, 200);
+    let sent = api.ok("GET /queues/idle/jobs")[0].take();
+    let job = format!("/queues/idle/jobs/{}", sent["id"].as_str().expect("an id"));
+    assert_eq!(sent, api.ok(&format!("GET {job}")));
+    assert_eq!(api.ok(&format!("POST {job}/run"))["state"], "waiting");
+    assert_eq!(api.ok(&format!("POST {job}/cancel"))["state"], "finished");
     assert_eq!(api.ok("DELETE /queues/idle")[0]["outcome"], "deleted");
 }
 

@@ -3,6 +3,7 @@
 mod access;
 mod api;
 mod browser;
+mod confirmations;
 mod contract;
 mod daily;
 pub(crate) mod http;

@@ -88,7 +88,9 @@ fn queues(browser: &Browser, broker: &Broker) {
     browser.open("queues").has(&["jobs jobs 1 0 0 0 1"]);
     let letters = browser.open("dead-letters?id=jobs");
     letters.has(&[&format!("{ESCAPED} failed job"), "jobs-0 at 0"]);
-    browser.confirm(&letters, "queue-redrive", &[], "Records to move 1").has(&["No dead letters"]);
+    browser
+        .confirm(&letters, "queue-redrive", &[], "returns 1 dead letter")
+        .has(&["No dead letters"]);
     assert_eq!(printed(broker, &["consume", "jobs", "--exit"]), "failed job\nfailed job\n");
     let failing_again = || {
         feed(broker, &["queue", "work", "jobs", "-e", "--", "sh", "-c", "exit 65"], b"");
@@ -98,12 +100,12 @@ fn queues(browser: &Browser, broker: &Broker) {
         .submit(failing_again().has(&["code 65"]), "dead-letter-retry", &[])
         .has(&["No dead letters"]);
     browser
-        .confirm(&failing_again(), "dead-letter-discard", &[], "not retried")
+        .confirm(&failing_again(), "dead-letter-discard", &[], "can no longer be retried")
         .has(&["No dead letters"]);
     feed(broker, &["produce", "jobs", "-K", ":"], b"a:first\nb:second\n");
     failing_again().has(&["Redrive 2", "Discard 2"]);
     let filtered = browser.open("dead-letters?id=jobs&key=b&reason=");
-    let left = browser.confirm(&filtered, "queue-discard", &[], "Records to discard 1");
+    let left = browser.confirm(&filtered, "queue-discard", &[], "discards 1 dead letter");
     assert!(left.shows("a first") && !left.shows("b second"));
     let paused = browser.submit(&page, "queue-pause", &[]);
     browser.open("queues").has(&["jobs Paused"]);
@@ -135,10 +137,10 @@ fn schedules(browser: &Browser, broker: &Broker) {
     eventually(|| browser.open("schedules").shows("later orders 2 In "));
     let page = browser.open("schedule?name=later");
     assert!(!page.has(&[&format!("{ESCAPED} – new"), "b – last"]).shows("– old"));
-    let page = browser.confirm(&page, "schedule-cancel", &[], "--cancel");
+    let page = browser.confirm(&page, "schedule-cancel", &[], "topic cancel later");
     assert!(!page.has(&["b – last"]).shows("– new"));
     eventually(|| browser.open("schedule?name=later").shows("Pending 1"));
-    browser.confirm(&page, "schedule-drop", &[], "--offset end").has(&["No records with"]);
+    browser.confirm(&page, "schedule-drop", &[], "--offset end").has(&["No pending records"]);
 }
 
 fn transactions(browser: &Browser, broker: &Broker) {
@@ -247,9 +249,9 @@ fn brokers(browser: &Browser, first: &Broker) {
 
     // A reassignment to a broker that is down stays in progress.
     second.kill();
-    let fields = [("topic", "orders"), ("to", "1, 2")];
-    let page = browser.confirm(&browser.open("reassignments"), "reassign", &fields, "--to 1,2");
-    page.has(&["orders 0 2 –"]);
+    let fields = [("topic", "orders"), ("to", "1 2")];
+    let page = browser.confirm(&browser.open("reassignments"), "reassign", &fields, "from 1 to 2");
+    page.has(&["Reassign partitions: started", "orders 0 2 –"]);
     let api = Api::new(browser.0.clone());
     assert_eq!(api.ok("GET /cluster/reassignments")[0]["adding"], json!([2]));
     assert_eq!(api.ok("GET /cluster/health")["healthy"], false);

@@ -7,7 +7,9 @@ use super::start;
 use crate::client::block_on;
 use crate::client::transactions::{producer, record};
 use crate::support::batch::Batch;
+use crate::support::cli;
 use crate::support::metrics::{sample, scrape};
+use crate::support::requests::until_ok;
 use crate::support::wire::{Connection, produce_request};
 
 #[test]
@@ -165,4 +167,28 @@ fn lists_select_and_exclude_and_check_names_what_is_left_out() {
     let (_strict, strict) = start(&[acls[0], "--set=acl.super_users=User:ANONYMOUS"]);
     let check = strict.run(&format!("mirror check {options}"));
     assert!(check.contains("no.acl.found is true at the source, and false here"), "{check}");
+}
+
+#[test]
+fn paused_mirror_knows_its_lag_and_a_failover_names_it() {
+    let ((_source, old), (_target, new)) = (start(&[]), start(&[]));
+    old.produce("orders", 0..1);
+    new.run(&format!("mirror create old --source {}", old.0));
+    new.catch_up();
+    new.run("mirror pause old");
+    new.until("mirror status old", "paused");
+    old.produce("orders", 1..5001);
+    let lag = || cli::json(&new.run("mirror status old --json"))[0]["lag"]["records"].take();
+    until_ok(|| i16::from(lag() != 5000));
+    let question = new.fails("mirror failover old", "lack 5000 offsets");
+    assert!(question.contains("the mirror is paused"), "{question}");
+}
+
+#[test]
+fn file_that_declares_a_mirrored_topic_finds_no_change() {
+    let ((_source, old), (_target, new)) = (start(&[]), start(&[]));
+    old.run("topic create orders -c max.message.bytes=7654321");
+    new.run(&format!("mirror create old --source {}", old.0));
+    new.catch_up();
+    new.feed("apply - --dry-run --fail-on-changes", "[topic.orders]\npartitions = 1\n");
 }

@@ -58,3 +58,13 @@ async fn lag_of_a_member_that_never_commits_is_unknown() {
     assert!(site.cli.run("group describe billing").contains("lag unknown\n"));
     assert!(site.cli.attempt("doctor", "").1.contains("has committed nothing in 1 partition"));
 }
+
+#[test]
+fn group_shows_its_last_commit_and_its_rebalances() {
+    let (_broker, site) = start();
+    site.cli.feed("produce orders", "a\nb\n");
+    site.cli.run("consume orders --group billing --count 2");
+    let described = site.cli.run("group describe billing");
+    assert!(described.contains("last commit at 2"), "{described}");
+    assert!(described.contains("rebalance at 2"), "{described}");
+}

@@ -4,6 +4,7 @@ mod dead_letters;
 mod defaults;
 mod definitions;
 mod deletion;
+mod jobs;
 mod lag;
 mod limits;
 mod model;

@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use synod_log::random::Random;
 
-use super::{Site, start};
+use super::{Site, start, until};
+use crate::console::http::Http;
+use crate::console::pages::Browser;
 use crate::support::broker::Broker;
 use crate::support::random::seeded_random;
 
@@ -21,6 +23,8 @@ struct Queue {
     is_paused: bool,
     /// In the order of their sends.
     jobs: Vec<String>,
+    /// In the order of their deaths.
+    dead: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -51,7 +55,9 @@ fn all_interfaces_agree_and_each_job_is_finished_once() {
             0..5 => model.restart(),
             _ if !model.live.contains_key(name) && choice < 40 => model.undelete(name),
             _ if !model.live.contains_key(name) => model.create(name),
-            5..45 => model.send(name, &step.to_string()),
+            5..38 => model.send(name, &step.to_string()),
+            38..42 => model.cancel(name),
+            42..45 => model.redrive(name),
             45..70 => model.work(name),
             70..75 => model.alter(name),
             75..80 => model.control(name),
@@ -176,7 +182,9 @@ impl Model {
                 1 => drop(self.site.cli.fails(&format!("group delete {name}"), "NON_EMPTY_GROUP")),
                 _ => {}
             }
-            match self.random.below(3) {
+            match self.random.below(4) {
+                // A queue of SQS has no dead-letter topic of its own.
+                3 if !self.queue(name).is_of_sqs => self.reject(name, job, &receipt),
                 0 if self.failed.insert(job) => return self.site.release(name, &receipt),
                 1 => self.site.finish(name, &receipt),
                 _ => drop(self.api(
@@ -189,6 +197,34 @@ impl Model {
         self.queue(name).jobs.remove(place);
     }
 
+    fn reject(&mut self, name: &str, job: String, receipt: &Value) {
+        self.api("POST", &format!("/{name}/reject"), &json!({"receipt": receipt}).to_string());
+        until(|| self.site.describe(name)["archiving"] == 0);
+        self.queue(name).dead.push(job);
+    }
+
+    fn cancel(&mut self, name: &str) {
+        let listed = self.api("GET", &format!("/{name}/jobs?count=100"), "");
+        let listed = listed.as_array().expect("a list");
+        assert_eq!(listed.len(), self.queue(name).jobs.len());
+        let place = self.random.below(listed.len() as u64 + 1);
+        let Some(job) = listed.get(place as usize) else { return };
+        let id = job["id"].as_str().expect("an id");
+        match self.random.chance(50) {
+            true => drop(self.site.cli.run(&format!("queue cancel {name} {id}"))),
+            false => drop(self.api("POST", &format!("/{name}/jobs/{id}/cancel"), "")),
+        }
+        self.queue(name).jobs.retain(|other| job["value"] != *other);
+    }
+
+    fn redrive(&mut self, name: &str) {
+        let letters = std::mem::take(&mut self.queue(name).dead);
+        if !letters.is_empty() {
+            assert_eq!(self.api("POST", &format!("/{name}/redrive"), "")["moved"], letters.len());
+            self.queue(name).jobs.extend(letters);
+        }
+    }
+
     fn purge(&mut self, name: &str) {
         match self.random.chance(50) {
             true => drop(self.site.cli.run(&format!("queue purge {name} --yes"))),
@@ -199,6 +235,8 @@ impl Model {
 
     fn delete(&mut self, name: &'static str) {
         use Deletion::{KeepsConfigs, KeepsTopics, WithTopics};
+        // The model does not follow dead letters that no queue owns.
+        self.redrive(name);
         let deletion =
             self.random.pick(&[KeepsTopics, KeepsTopics, KeepsConfigs, WithTopics, WithTopics]);
         match (deletion, self.random.chance(50)) {
@@ -239,6 +277,9 @@ impl Model {
         let described = self.api("GET", &format!("/{name}"), "")[0].take();
         assert_eq!(described["lag"], queue.jobs.len(), "{described}");
         assert_eq!(self.site.waiting_count(name), queue.jobs.len());
+        assert_eq!(described["dead"], queue.dead.len(), "{described}");
+        let stats = format!("Waiting {} ", queue.jobs.len());
+        Browser(Http::new(&self.site.http)).open(&format!("queue?id={name}")).has(&[&stats]);
         let configs = &described["configs"];
         assert_eq!(
             configs["share.record.lock.duration.ms"],

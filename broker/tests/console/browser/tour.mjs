@@ -88,7 +88,7 @@ async function resetAGroup() {
   await dialog("Reset offsets", {}, "Preview");
   await see("synod group reset '<img");
   assert.equal(lag(), 0, "a preview changes nothing");
-  await click("Reset offsets");
+  await page.getByRole("button", { name: "Reset offsets", exact: true }).dblclick();
   await see("Reset offsets: done");
   assert.equal(lag(), 5);
 }
@@ -138,7 +138,7 @@ async function nothingIsOffTheScreen() {
     "settings",
     "broker?id=1",
   ];
-  for (const width of [390, 1440]) {
+  for (const width of [390, 1280, 1440]) {
     await page.setViewportSize({ width, height: 900 });
     for (const link of links) {
       await page.goto(`${root}/${link}`);
@@ -192,6 +192,30 @@ async function watchAFailover() {
   return broker;
 }
 
+/** Returns a function that confirms the preview, with a double click, after the cluster changed. */
+async function previewASkip() {
+  synod(["topic", "create", "late", "--partitions", "3", "--replicas", "3"]);
+  synod(["produce", "late"], "a\nb\nc\nd\n");
+  synod(["group", "reset", "skipper", "--topic", "late", "--to-earliest"]);
+  await page.goto(`${root}/group?id=skipper`);
+  await click("Reset offsets");
+  await page.selectOption(":popover-open [name=target]", "to-latest");
+  await submit(":popover-open", {}, "Preview");
+  await see("skips 4 records");
+  const form = await page.locator("main form[method=post]").evaluate((it) => it.outerHTML);
+  await follow("Overview");
+  return async () => {
+    synod(["produce", "late"], "later\n".repeat(500));
+    await page.goto(`${root}/groups`);
+    await page.locator("main").evaluate((main, html) => {
+      main.innerHTML = html;
+    }, form);
+    await page.getByRole("button", { name: "Reset offsets", exact: true }).dblclick();
+    await see("Reset offsets: done");
+    await see(/Record lag\s*500/);
+  };
+}
+
 async function logInAsAUserWithOneTopic() {
   await click("Log out");
   await page.goto(`${root}/topics`);
@@ -205,6 +229,7 @@ async function logInAsAUserWithOneTopic() {
   assert.equal((await page.goto(`${root}/topic?name=salaries`)).status(), 403);
   await follow("Overview");
   await see("orders-0", "#grid");
+  assert.doesNotMatch(await page.innerText("main"), /nothing can be written/);
   await see("need the permission Describe");
   assert.doesNotMatch(await page.innerText("main"), /salaries/);
 }
@@ -225,7 +250,9 @@ try {
   await visitEverySection();
   await workWithATopic();
   await nothingIsOffTheScreen();
+  const confirmTheSkip = await previewASkip();
   const killed = await watchAFailover();
+  await confirmTheSkip();
   await logInAsAUserWithOneTopic();
   await loseTheMajority(killed);
   assert.deepEqual(failures, []);

@@ -134,3 +134,23 @@ fn pages_of_records_that_the_log_has_lost_are_deleted() {
     assert_eq!(world.fetch("a", 9), [1, 2]);
     assert_eq!(reloaded(&mut world).lag, 3);
 }
+
+#[test]
+fn errors_are_stored_within_the_size_of_a_page_and_end_with_their_jobs() {
+    let mut world = World::new(|_| {});
+    world.produce(&"-".repeat(300));
+    let release = Outcome::Release { delay_ms: Some(HOUR_MS), error: Some("e".repeat(1000)) };
+    for receipt in world.receive(1, 300) {
+        world.apply(receipt, release.clone()).unwrap();
+    }
+    let error_count = |world: &mut World| {
+        reloaded(world);
+        let state = world.stored.state.as_ref().unwrap();
+        Records::decode(state.start_offset, &state.data, world.now).unwrap().0.errors.len()
+    };
+    assert_eq!(error_count(&mut world), 256);
+    assert!(world.pages.values().all(|page| page.len() < 16 << 10));
+    world.update(Change::Cancel(299));
+    world.update(Change::MakeDue(298));
+    assert_eq!((error_count(&mut world), world.describe().retrying), (255, 298));
+}
