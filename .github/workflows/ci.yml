@@ -20,15 +20,15 @@ jobs:
     runs-on: ubuntu-22.04
     timeout-minutes: 300
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests create namespaces and mount loop devices.
       options: --privileged --init --volume /dev:/dev
     steps:
       - name: Install Debian packages
         run: |
           apt-get update
-          apt-get install --yes --no-install-recommends default-jdk-headless fio iproute2 maven \
-            mmdebstrap python3-pip python3-venv qemu-system-x86 rpm systemd
+          apt-get install --yes --no-install-recommends fio iproute2 mmdebstrap \
+            qemu-system-x86 rpm systemd
           rustup component add clippy rustfmt
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
@@ -37,15 +37,28 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:
-          go-version: stable
+          go-version: "1.27"
           cache: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      - name: Install Python
+        run: |
+          micromamba create --yes --prefix /opt/python --channel conda-forge python=3.15 pip
+          echo /opt/python/bin >>"$GITHUB_PATH"
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
+      - name: Install Maven
+        run: |
+          maven=org/apache/maven/apache-maven/3.10.3/apache-maven-3.10.3-bin.tar.gz
+          curl --fail --silent --show-error "https://repo.maven.apache.org/maven2/$maven" | tar xzC /opt
+          echo /opt/apache-maven-3.10.3/bin >>"$GITHUB_PATH"
       - uses: Swatinem/rust-cache@v2
         if: github.ref_type != 'tag' && github.event_name != 'workflow_dispatch'
       - if: github.event_name != 'schedule'
@@ -77,7 +90,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v5
         with:
-          python-version: "3.12"
+          python-version: "3.15"
       - uses: Swatinem/rust-cache@v2
       - run: cargo test --locked -p synod-system
       - run: cargo run --locked -- demo

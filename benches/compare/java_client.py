@@ -2,7 +2,7 @@
 """Compare builds of Synod and Apache Kafka in turn, under Kafka's Java client at default settings.
 
 Prints medians, and each system's ratios to the first Kafka, or else to the first system. Needs a
-JDK 17, Maven (for Kafka's jars, which are kept in TEST_ORACLE_DIR), and a C compiler for
+JDK 25, Maven (for Kafka's jars, which are kept in TEST_ORACLE_DIR), and a C compiler for
 --sync-delay-us.
 """
 

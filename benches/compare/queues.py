@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compare the share groups of Synod and Apache Kafka with RabbitMQ's quorum queues.
 
-Starts three brokers of each, measures them in turn, and prints medians. Needs a JDK 17 and Maven,
+Starts three brokers of each, measures them in turn, and prints medians. Needs a JDK 25 and Maven,
 and for RabbitMQ apt-get and dpkg.
 """
 

@@ -19,7 +19,7 @@ PACKAGES = ["rabbitmq-server", *(f"erlang-{it}" for it in f"{ERLANG} tools xmerl
 def client_jars() -> Path:
     directory = CACHE / "amqp-client"
     if not any(directory.glob("*.jar")):
-        goal = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy"
+        goal = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy"
         options = [f"-Dartifact={CLIENT}", f"-DoutputDirectory={directory}"]
         subprocess.run(["mvn", "-q", "-B", goal, *options], check=True, stdout=2)
     return directory

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compare one broker's SQS API with ElasticMQ in memory, and measure the memory of locks and polls.
 
-Needs a JDK 17 and Maven.
+Needs a JDK 25 and Maven.
 """
 
 import argparse

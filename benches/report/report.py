@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measure one build on this machine, and write the figures of docs/benchmarks.md and README.md.
 
-It takes about 30 minutes. It needs root, FUSE, fio, a JDK 17, Maven, a C compiler and apt-get.
+It takes about 30 minutes. It needs root, FUSE, fio, a JDK 25, Maven, a C compiler and apt-get.
 After an interruption, the same command continues with the first benchmark that has no result.
 """
 

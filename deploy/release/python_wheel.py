@@ -34,6 +34,7 @@ def create(binary: Binary, work: Path, output: Path) -> Path:
         f"Version: {binary.version}",
         f"Summary: {payload.SUMMARY}",
         "License-Expression: Apache-2.0",
+        "Requires-Python: >=3.15",
         *(f"License-File: {it}" for it in licenses),
         "",
         payload.DESCRIPTION,
