@@ -3,6 +3,8 @@
 use std::fs;
 
 use super::{NO_CLEANUP, Store, TIERED, TIMEOUT, until};
+use crate::console::http::Http;
+use crate::console::pages::Browser;
 use crate::support::cli::json;
 use crate::support::metrics::{sample, scrape};
 
@@ -64,6 +66,8 @@ fn without_the_store_producers_go_on_nothing_is_dropped_and_consumers_wait() {
         });
         cli.fails("backup create first", "Correct object_store.url");
         cli.fails("doctor", "Correct object_store.url");
+        let browser = Browser(Http::new(broker.http()));
+        until(|| browser.open("").shows("Correct object_store.url"));
         assert!(sample(&scrape(&broker), "synod_tiered_upload_lag_bytes") > Some(0.0));
         assert_eq!(cli.run("consume t --offset 10 --exit").lines().count(), 10);
         until(|| fs::rename(&unmounted, &clusters).is_ok());

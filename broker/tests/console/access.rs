@@ -98,6 +98,7 @@ fn a_metrics_token_gives_no_access_to_data_and_read_only_rejects_changes() {
         let reply = scraper.get(path);
         assert!(reply.status == 403 && reply.body.contains("console.allow_anonymous"), "{reply:?}");
     }
+    assert_eq!(scraper.get(TOPICS).json()["error"]["status"], 403);
     assert!(!has_console_thread(&broker));
 
     let explicit = ["--set=console.allow_anonymous=true", "--set=console.read_only=true"];

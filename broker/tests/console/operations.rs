@@ -248,7 +248,9 @@ fn brokers(browser: &Browser, first: &Broker) {
     browser.submit(page.has(&["Broker 2 Up Drain"]), &operate("undrain"), &[]);
 
     // A reassignment to a broker that is down stays in progress.
+    synod(first, &["topic", "create", "both", "--partitions=3", "--replication-factor=2"]);
     second.kill();
+    assert_eq!(synod(first, &["cluster", "brokers"])[1]["replicas"], 3);
     let fields = [("topic", "orders"), ("to", "1 2")];
     let page = browser.confirm(&browser.open("reassignments"), "reassign", &fields, "from 1 to 2");
     page.has(&["Reassign partitions: started", "orders 0 2 –"]);

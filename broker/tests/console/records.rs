@@ -4,7 +4,9 @@ use serde_json::{Value, json};
 
 use super::contract::Api;
 use super::http::{Http, Reply, encoded};
+use super::pages::Browser;
 use super::scene::{ARGS, eventually, open_transaction, synod};
+use super::topics::results;
 use crate::client::block_on;
 use crate::support::broker::Broker;
 use crate::support::cli::{json, printed};
@@ -52,6 +54,8 @@ fn records_are_produced_read_searched_and_tailed_over_http() {
     let last = json(receipts.lines().nth(2999).expect("a receipt for each record"));
     assert_eq!((&last["partition"], &last["offset"]), (&json!(2), &json!(999)));
     filters_select_records(&Api::new(http.clone()));
+    filters_of_the_cli_select_records(&broker);
+    full_page_of_matches_is_not_the_total(&Browser(http.clone()));
     cursors_return_each_record_once(&http);
     lines_equal_those_of_the_cli(&http, &broker);
     bad_reads_are_rejected(&http);
@@ -80,6 +84,25 @@ fn filters_select_records(api: &Api) {
         assert_eq!(numbers(&reply), expected, "{query}");
         assert_eq!(reply.header("synod-complete"), Some("true"), "{query}");
     }
+}
+
+fn filters_of_the_cli_select_records(broker: &Broker) {
+    for (flags, expected) in [
+        (&["--key=k17"][..], "k17 "),
+        (&["--header=tens=5", "--partition=0"], "k51 k54 k57 "),
+        (&["--contains=<2999>"], "k2999 "),
+        (&["--matches=<12[36]>", "--count=1"], "k123 "),
+        (&["--path=$.id == 9007199254740993"], "k1 "),
+        (&["--contains=17", "--key=k18"], ""),
+    ] {
+        let words = [&["consume", "orders", "--exit", "--format=%k "], flags].concat();
+        assert_eq!(printed(broker, &words), expected, "{flags:?}");
+    }
+}
+
+fn full_page_of_matches_is_not_the_total(browser: &Browser) {
+    results(browser, "topic?name=orders&contains=7").has(&["More than 50 found"]);
+    assert!(!results(browser, "topic?name=orders&key=k7").has(&["1 found"]).shows("More than"));
 }
 
 fn cursors_return_each_record_once(http: &Http) {

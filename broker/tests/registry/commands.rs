@@ -138,6 +138,8 @@ fn console_decodes_without_a_setting_encodes_json_and_shows_differences() {
     let page = browser.open(&format!("schema?name={}", encoded(HOSTILE)));
     page.has(&["Version 2", "Changes since version 1", "Compare with version 2"]);
     let page = browser.submit(&page, "schema-config", &[("compatibility", "FULL")]);
+    browser.confirm(&page, "schema-delete?version=2", &[], "synod schema delete");
+    browser.open(&format!("schema?name={}", encoded(HOSTILE))).has(&["Delete version 1"]);
     browser.confirm(&page, "schema-delete", &[], "can still be decoded").has(&["Deleted"]);
 }
 
