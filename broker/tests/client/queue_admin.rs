@@ -34,11 +34,16 @@ fn await_counts(broker: &Broker, expected: [i64; 4]) -> Value {
     queue
 }
 
-/// The keys, values and headers of a topic's committed records from an offset on.
+/// The keys, values and headers of a topic's committed records from an offset on. The ids of
+/// jobs are random, so their header is left out.
 fn records(broker: &Broker, topic: &str, from: usize) -> Vec<Value> {
     let line = format!("consume {topic} --exit --json");
     let text = printed(broker, &words(&line));
-    let record = |line| ["key", "value", "headers"].map(|it| cli::json(line)[it].take()).into();
+    let record = |line| {
+        let mut parts = ["key", "value", "headers"].map(|it| cli::json(line)[it].take());
+        parts[2].as_array_mut().expect("a list").retain(|it| it["name"] != "synod-job-id");
+        parts.into()
+    };
     text.lines().skip(from).map(record).collect()
 }
 
@@ -106,7 +111,8 @@ fn peek_shows_the_sent_jobs_until_they_are_finished_and_locks_none() {
     };
     assert_eq!(peeked("queue peek mail"), [""; 0]);
     let sent = synod(&broker, "queue send mail first --key ann --header trace=1");
-    assert_eq!(sent, json!({"topic": "letters", "partition": 0, "offset": 0}));
+    let id = synod(&broker, "queue job mail 0")["id"].take();
+    assert_eq!(sent, json!({"id": id, "topic": "letters", "partition": 0, "offset": 0}));
     feed(&broker, &words("queue send mail"), b"two\nlines\x1b");
     synod(&broker, "queue send mail third");
     assert_eq!(synod(&broker, "queue send mail later --delay 1h")["topic"], "letters.delayed");

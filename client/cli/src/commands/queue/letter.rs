@@ -6,6 +6,7 @@ use synod_client::admin::Admin;
 use synod_client::cluster::{Isolation, TopicPartition};
 use synod_client::consumer::{ConsumerRecord, Start};
 use synod_client::producer::ProducerRecord;
+use synod_wire::job_id::{self, JobId};
 use synod_wire::jobs::{ADDRESS, DEAD_LETTER_PREFIX, Queue};
 use synod_wire::partition_for_key;
 use synod_wire::schedule::{DELAY, DELIVER_AT, SCHEDULE_ID};
@@ -106,9 +107,15 @@ impl Originals {
         for (name, value) in found.headers.iter().filter(|(name, _)| is_kept(name)) {
             record = record.header(name, value.clone());
         }
+        // The id must no longer follow from the position.
+        if !found.headers.iter().any(|(name, _)| *name == job_id::HEADER)
+            && let Some(id) = JobId::in_headers(&letter.headers)
+        {
+            record = record.header(job_id::HEADER, Some(id.to_string().into()));
+        }
         let address = Queue { group: group.into(), topic: partition.topic.to_string() }.address();
         let size = crate::records::size_of(std::slice::from_ref(found));
-        let size = 160 + address.len() + 10 * found.headers.len() + size;
+        let size = 220 + address.len() + 10 * found.headers.len() + size;
         Ok(Some((record.header(ADDRESS, Some(address.into())), size)))
     }
 

@@ -8,9 +8,9 @@ use std::ops::{ControlFlow, Range};
 use synod_client::admin::Admin;
 use synod_client::cluster::TopicPartition;
 use synod_client::consumer::ConsumerRecord;
-use synod_wire::ErrorCode;
 use synod_wire::job_id::JobId;
 use synod_wire::jobs::delay_topic;
+use synod_wire::{ErrorCode, partition_for_key};
 
 use super::letter::{is_for_queue, origin};
 use super::pending::PendingLetters;
@@ -189,8 +189,40 @@ impl<'a> Search<'a> {
         if code == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) {
             return Ok(None);
         }
+        self.last_among(ranges(self.admin, topic).await?, is_wanted).await
+    }
+
+    /// The latest copy that a retry or a redrive has made of a job.
+    pub(super) async fn redriven(
+        &mut self,
+        job: &ConsumerRecord,
+        id: JobId,
+    ) -> Result<Option<ConsumerRecord>, Failure> {
+        let mut later = ranges(self.admin, &job.topic).await?;
+        let moved = job.key.as_ref().map(|key| partition_for_key(key, later.len() as u32));
+        later.retain_mut(|(at, offsets)| {
+            if at.partition == job.partition {
+                offsets.start = offsets.start.max(job.offset + 1);
+            }
+            at.partition == job.partition || moved == Some(at.partition.cast_unsigned())
+        });
+        // A key only ever moves away from its first partition.
+        later.sort_by_key(|(at, _)| at.partition != job.partition);
+        let group = self.group;
+        let is_copy = |record: &ConsumerRecord| {
+            JobId::in_headers(&record.headers) == Some(id)
+                && is_for_queue(record, group, &job.topic)
+        };
+        self.last_among(later, &is_copy).await
+    }
+
+    async fn last_among(
+        &mut self,
+        ranges: Vec<(TopicPartition, Range<i64>)>,
+        is_wanted: &dyn Fn(&ConsumerRecord) -> bool,
+    ) -> Result<Option<ConsumerRecord>, Failure> {
         let mut last = None;
-        for (at, offsets) in ranges(self.admin, topic).await? {
+        for (at, offsets) in ranges {
             let mut visit = |record| {
                 self.count += 1;
                 self.progress.show(self.count);

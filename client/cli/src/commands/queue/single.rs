@@ -113,10 +113,10 @@ fn locate(group: &str, at: &JobPosition) -> (Queue, u32, u64) {
 
 async fn describe(
     admin: &Admin,
-    JobArgs { group, job, .. }: &JobArgs,
+    JobArgs { group, job: name, .. }: &JobArgs,
 ) -> Result<DescribedJob, Failure> {
     let mut search = Search::new(admin, group).await?;
-    match search.find(job).await? {
+    match search.find(name).await? {
         Found::Letter(letter) => Ok(DescribedJob::new(admin, letter.clone()).await?.dead(&letter)),
         Found::Delayed(record) => {
             let schedule = scheduled::schedule_at(admin, &JobPosition::of(&record)).await?;
@@ -130,9 +130,18 @@ async fn describe(
             Ok(DescribedJob { progress, ..DescribedJob::new(admin, record).await? })
         }
         Found::Queued(record) => {
-            let mut job = [DescribedJob::new(admin, record).await?];
-            add_progress(admin, group, &mut job).await?;
-            let [job] = job;
+            let queued = async |record| {
+                let mut job = [DescribedJob::new(admin, record).await?];
+                add_progress(admin, group, &mut job).await?;
+                let [job] = job;
+                Ok::<_, Failure>(job)
+            };
+            let mut job = queued(record).await?;
+            if let (JobName::Id(id), JobState::Finished) = (name, job.state())
+                && let Some(copy) = search.redriven(&job.record.0, *id).await?
+            {
+                job = queued(copy).await?;
+            }
             if job.state() != JobState::Finished {
                 return Ok(job);
             }
