@@ -35,7 +35,7 @@ def build(architectures: Sequence[Architecture], profile: str, *, pgo: bool) -> 
         # Sorting the sections puts all `.text.hot.*` next to each other.
         flags = [f"-Cprofile-use={counters}", "-Clink-arg=-Wl,--sort-section=name"]
         binary = cargo(command, architecture, profile, directory, flags)
-        check_symbols(counters, binary.parent / "deps")
+        check_symbols(counters, binary.parent / "build/synod-server")
         return binary
 
     with ThreadPoolExecutor() as pool:
@@ -67,7 +67,7 @@ def check_symbols(counters: Path, libraries: Path) -> None:
     The hash in the server's symbols depends on those of all its dependencies.
     """
     name = re.search(rb"synod_server\.[0-9a-f]+-cgu", counters.read_bytes())
-    server = max(libraries.glob("libsynod_server-*.rlib"), key=os.path.getmtime)
+    server = max(libraries.glob("*/out/libsynod_server-*.rlib"), key=os.path.getmtime)
     expect(
         name and name[0] in server.read_bytes(),
         "PGO had no effect: the instrumented build has other symbol names; see --no-pgo",

@@ -66,7 +66,8 @@ def test_binary(target):
     """The newest executable whose list of dependencies begins with the target's source file."""
     source = os.path.relpath(target["src_path"])
     name = target["name"].replace("-", "_")
-    lists = [it for it in BUILD.glob(f"deps/{name}-*.d") if it.read_text().split()[1] == source]
+    named = BUILD.glob(f"build/*/*/out/{name}-*.d")
+    lists = [it for it in named if it.read_text().split()[1] == source]
     binaries = [it.with_suffix("") for it in lists if it.with_suffix("").exists()]
     require(binaries, f"{source} is not built: run `cargo test --workspace --no-run` first")
     return max(binaries, key=os.path.getmtime)
