@@ -180,6 +180,9 @@ error_codes! {
     STREAMS_INVALID_TOPOLOGY_EPOCH = 131: "the topology epoch is invalid";
     STREAMS_TOPOLOGY_FENCED = 132: "the topology epoch is out of date";
     SHARE_SESSION_LIMIT_REACHED = 133, retriable: "there are too many share sessions";
+    GROUP_DELETION_FAILED = 134: "the group could not be deleted";
+    STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED = 135: "the topology description was not updated";
+    CONTROLLER_ID_NOT_REGISTERED = 136: "the controller is not registered";
 }
 
 impl ErrorCode {
