@@ -9,11 +9,12 @@ use synod_cluster::text::shown;
 use synod_wire::backup::{BackupCommand, CleanupReport};
 
 use crate::catalog::vanished_backup;
+use crate::cleanup;
 use crate::context::Archive;
 use crate::fault::{Fault, Result, unavailable};
 use crate::peers::Request;
+use crate::positions;
 use crate::status::{jobs, status};
-use crate::{cleanup, positions};
 
 pub(crate) async fn serve(archive: &Archive, command: BackupCommand) -> Result<Value> {
     Ok(match command {

@@ -178,6 +178,15 @@ fn shorter_retention_needs_confirmation_on_a_terminal() {
 fn irreversible_commands_ask_only_where_a_user_sees_the_question() {
     let broker = start_with_old_records();
     run(&broker, "queue create q");
+    let letter = "produce dlq.q -H __dlq.errors.group=q -H __dlq.errors.topic=q \
+                  -H __dlq.errors.partition=0 -H __dlq.errors.offset=0";
+    feed(&broker, &words(letter), b"dead");
+    super::block_on(async {
+        let mut producer = super::transactions::producer(&broker, "id").await;
+        let open = producer.begin().await.expect("a transaction");
+        open.send(super::transactions::record("q", 0, "open")).await.expect("a record");
+        open.flush().await;
+    });
     let declined = |line: &str| {
         let mut script = Command::new("script");
         let command = format!("{} {line}", env!("CARGO_BIN_EXE_synod"));

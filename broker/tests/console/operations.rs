@@ -7,6 +7,7 @@ use super::http::Http;
 use super::pages::{Browser, ESCAPED, HOSTILE, Page};
 use super::scene::{ARGS, Background, eventually, join, open_transaction, reject_one, synod};
 use crate::client::block_on;
+use crate::mirror::Cli;
 use crate::support::broker::Broker;
 use crate::support::cli::{feed, printed};
 
@@ -248,7 +249,7 @@ fn brokers(browser: &Browser, first: &Broker) {
     browser.submit(page.has(&["Broker 2 Up Drain"]), &operate("undrain"), &[]);
 
     // A reassignment to a broker that is down stays in progress.
-    synod(first, &["topic", "create", "both", "--partitions=3", "--replication-factor=2"]);
+    Cli(first.kafka().into()).run("topic create both --partitions 3 --replication-factor 2");
     second.kill();
     assert_eq!(synod(first, &["cluster", "brokers"])[1]["replicas"], 3);
     let fields = [("topic", "orders"), ("to", "1 2")];

@@ -147,7 +147,7 @@ fn scheduled_records_and_jobs_of_every_protocol_are_checked_but_dead_letters_are
             &format!("/api/v1/queues/jobs/send{query}"),
             "plain",
         );
-        assert!(reply.status == 400 && reply.body.contains("no schema id"), "{reply:?}");
+        assert!(reply.status == 400 && reply.body.contains("does not fit version 1"), "{reply:?}");
     }
     let sqs = Http::new(broker.sqs()).with("x-amz-target", "AmazonSQS.SendMessage");
     let message = json!({"QueueUrl": "http://127.0.0.1/000000000000/jobs", "MessageBody": "plain"});
@@ -156,7 +156,7 @@ fn scheduled_records_and_jobs_of_every_protocol_are_checked_but_dead_letters_are
         "/",
         &message.to_string(),
     );
-    assert!(reply.status == 400 && reply.body.contains("no schema id"), "{reply:?}");
+    assert!(reply.status == 400 && reply.body.contains("does not fit version 1"), "{reply:?}");
     cli.feed("produce later --value-subject jobs-value", r#"{"id": 5}"#);
     let api = Http::new(broker.http());
     let receipt =

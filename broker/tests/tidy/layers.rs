@@ -115,7 +115,7 @@ const MODULES: &[(&str, &[&str])] = &[
             "context entries manifest",
             "fence",
             "peers sharing status testing verify",
-            "catalog inspect rebuild",
+            "catalog inspect positions rebuild",
             "leader",
             "cleanup jobs renewal scrub",
             "commands",

@@ -282,7 +282,7 @@ mod tests {
             variants::<queues::QueueCommand>(),
             variants::<synod_wire::security::PasswordCommand>(),
             variants::<synod_registry::Command>(),
-            ["activity", "list_connections", "round_trips", "tiered_sizes"]
+            ["activity", "group_activity", "list_connections", "round_trips", "tiered_sizes"]
                 .map(String::from)
                 .into(),
         ]
