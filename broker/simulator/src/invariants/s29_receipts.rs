@@ -4,6 +4,7 @@
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use bytes::Bytes;
 use synod_cluster::state_log::Now;
@@ -141,9 +142,9 @@ impl Messages {
         self.sent.values().max().map_or(0, |last| last + 1)
     }
 
-    /// A purge of the messages before `end` is sent, or is confirmed at a time.
-    pub(crate) fn purge(&mut self, end: u64, confirmed_at: Option<Micros>) {
-        for offset in 0..end {
+    /// A purge or a cancellation is sent, or is confirmed at a time.
+    pub(crate) fn remove(&mut self, offsets: Range<u64>, confirmed_at: Option<Micros>) {
+        for offset in offsets {
             let message = self.messages.entry(offset).or_default();
             (message.may_be_deleted, message.deleted_at) =
                 (true, message.deleted_at.or(confirmed_at));

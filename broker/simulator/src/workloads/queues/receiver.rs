@@ -1,6 +1,6 @@
 //! A queue client without a session, as of the SQS API. It sends, receives, extends, releases and
 //! deletes messages. Until the faults end it also uses any broker, loses responses, purges the
-//! queue, and uses late, repeated and forged receipts.
+//! queue, cancels and hastens single messages, and uses late, repeated and forged receipts.
 
 use std::sync::mpsc::{self, TryRecvError};
 
@@ -132,8 +132,17 @@ impl World {
     fn next_change(&mut self, client: &mut Receiver) -> Option<Change> {
         if self.misbehaves(1) && self.misbehaves(20) {
             let end = self.invariants.messages.end();
-            self.invariants.messages.purge(end, None);
+            self.invariants.messages.remove(0..end, None);
             return Some(Change::Finish(0..end));
+        }
+        if self.misbehaves(4) {
+            let age = 1 + self.queues.random.below(4);
+            let offset = self.invariants.messages.end().checked_sub(age)?;
+            if self.queues.random.chance(50) {
+                return Some(Change::MakeDue(offset));
+            }
+            self.invariants.messages.remove(offset..offset + 1, None);
+            return Some(Change::Cancel(offset));
         }
         let receipt = client.held.pop()?;
         let outcome = match self.misbehaves(40).then(|| self.queues.random.below(3)) {
@@ -174,7 +183,10 @@ impl World {
                 }
             }
             Response::Updated(Change::Finish(offsets), Ok(_)) => {
-                messages.purge(offsets.end, Some(span.1))
+                messages.remove(offsets, Some(span.1))
+            }
+            Response::Updated(Change::Cancel(offset), Ok(Updated { finished_count: 1, .. })) => {
+                messages.remove(offset..offset + 1, Some(span.1))
             }
             Response::Updated(Change::Settle(sent), Ok(Updated { results, .. })) => {
                 messages.settled(span, sent[0].0, &sent[0].1, results[0])?;
