@@ -106,7 +106,8 @@ fn topics(api: &Api) {
     api.ok(r#"PUT /topics/later {"config": ["schedule.target=orders"]}"#);
     api.ok(r#"PUT /topics/compacted {"config": {"cleanup.policy": "compact"}}"#);
     eventually(|| api.ok("GET /topics/later")[0]["partitions"][0]["schedule"]["pending"] == 0);
-    api.call(r#"POST /topics/later/records {"value": "a", "headers": [{"name": "synod-delay", "value": "1h"}]}"#);
+    let delayed = json!({"value": "a", "headers": [{"name": "synod-delay", "value": "1h"}]});
+    api.call(&format!("POST /topics/later/records {delayed}"));
     assert_eq!(api.ok("GET /topics/later/pending")[0]["record"]["value"], "a");
     api.ok(r#"POST /topics/later/cancel {"position": "0:0"}"#);
     assert_eq!(api.ok("GET /topics/later/pending"), json!([]));
