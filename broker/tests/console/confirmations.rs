@@ -12,7 +12,8 @@ use crate::support::broker::Broker;
 
 fn start() -> (Broker, Browser, Cli) {
     let broker = Broker::start_with(&ARGS);
-    let (browser, cli) = (Browser(Http::new(broker.http())), Cli(broker.kafka().into()));
+    let browser = Browser(Http::new(broker.http()));
+    let cli = Cli(broker.kafka().into());
     (broker, browser, cli)
 }
 

@@ -130,17 +130,11 @@ async fn describe(
             Ok(DescribedJob { progress, ..DescribedJob::new(admin, record).await? })
         }
         Found::Queued(record) => {
-            let queued = async |record| {
-                let mut job = [DescribedJob::new(admin, record).await?];
-                add_progress(admin, group, &mut job).await?;
-                let [job] = job;
-                Ok::<_, Failure>(job)
-            };
-            let mut job = queued(record).await?;
+            let mut job = describe_queued(admin, group, record).await?;
             if let (JobName::Id(id), JobState::Finished) = (name, job.state())
                 && let Some(copy) = search.redriven(&job.record.0, *id).await?
             {
-                job = queued(copy).await?;
+                job = describe_queued(admin, group, copy).await?;
             }
             if job.state() != JobState::Finished {
                 return Ok(job);
@@ -157,6 +151,16 @@ async fn describe(
             })
         }
     }
+}
+
+async fn describe_queued(
+    admin: &Admin,
+    group: &str,
+    record: ConsumerRecord,
+) -> Result<DescribedJob, Failure> {
+    let mut job = DescribedJob::new(admin, record).await?;
+    add_progress(admin, group, std::slice::from_mut(&mut job)).await?;
+    Ok(job)
 }
 
 /// Asks where jobs in the queue's topics stand, and names their workers.
