@@ -75,7 +75,9 @@ const BROKER_ARGS: [&str; 11] = [
 /// Time between two writes of a client to a topic. Transactions, reads and swaps take four times as
 /// long. The stall of a failover is enough to fill a client's five batches in flight.
 fn pace_ms() -> u64 {
-    variable("TEST_COMBINED_PACE_MS", 40)
+    // Less would saturate a development build on two cores, and its backlog would take half an
+    // hour. `.ci/long` runs a release build at a higher rate.
+    variable("TEST_COMBINED_PACE_MS", 100)
 }
 
 /// What a run does to the cluster under its workloads.
