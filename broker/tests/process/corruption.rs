@@ -23,10 +23,12 @@ fn stop(broker: &mut Broker) {
     assert!(status.success(), "{stderr}");
 }
 
-/// A stopped broker whose topics `orders` and `other` each have three batches.
+/// A stopped broker whose topics `orders` and `other` each have three batches. They have chosen one
+/// replica, or the controller would begin reassignments of its own when a broker joins.
 fn stopped_broker() -> Broker {
     let mut broker = Broker::start();
     for topic in ["orders", "other"] {
+        printed(&broker, &["topic", "create", topic, "--partitions=1", "--replication-factor=1"]);
         for value in ["first\n", "second\n", "third\n"] {
             feed(&broker, &["produce", topic], value.as_bytes());
         }
