@@ -1,14 +1,14 @@
 //! Runs a client's driver: jobs in, results out, as JSON.
 
 use std::io::Write;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, Output, Stdio};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use crate::interop::install;
-use crate::support::process::{RUN_TIMEOUT, run};
+use crate::support::process::{RUN_TIMEOUT, Running};
 
 /// The client libraries under test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,16 +83,25 @@ impl Client {
         bootstrap: &str,
         jobs: &[Value],
     ) -> Vec<Value> {
-        let input = json!({ "bootstrap": bootstrap, "jobs": jobs }).to_string();
-        let output = run(self.command(), input.as_bytes(), timeout);
-        let errors = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{}: {}\n{errors}", self.name(), output.status);
-        let results: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap_or_else(|error| {
-            let text = String::from_utf8_lossy(&output.stdout);
-            panic!("{}: {error}\n{text}\n{errors}", self.name())
-        });
+        let results = self.results(&self.spawn(bootstrap, jobs).wait(timeout));
         assert_eq!(results.len(), jobs.len(), "{}: results", self.name());
         results
+    }
+
+    /// Starts jobs, whose output is for [`Client::results`].
+    pub(crate) fn spawn(self, bootstrap: &str, jobs: &[Value]) -> Running {
+        let input = json!({ "bootstrap": bootstrap, "jobs": jobs }).to_string();
+        Running::start(self.command(), input.as_bytes())
+    }
+
+    /// All jobs must have worked.
+    pub(crate) fn results(self, output: &Output) -> Vec<Value> {
+        let errors = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{}: {}\n{errors}", self.name(), output.status);
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|error| {
+            let text = String::from_utf8_lossy(&output.stdout);
+            panic!("{}: {error}\n{text}\n{errors}", self.name())
+        })
     }
 
     /// Does a job beside the caller, who waits only for the installation: whoever counts the time

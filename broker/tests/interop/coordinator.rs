@@ -152,8 +152,10 @@ impl Scene {
         let started = Instant::now();
         while !is_so(self) {
             assert!(started.elapsed() < WAIT_TIMEOUT, "{what}: not within {WAIT_TIMEOUT:?}");
-            let ended = self.members.iter().find(|member| member.has_ended());
-            assert!(ended.is_none(), "{what}: {ended:?} ended");
+            if let Some(index) = self.members.iter_mut().position(Member::has_ended) {
+                self.members.remove(index).join();
+                panic!("{what}: member {index} has ended");
+            }
             thread::sleep(LOOK_PAUSE);
         }
         started.elapsed()

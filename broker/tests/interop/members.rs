@@ -4,12 +4,13 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use synod_client::consumer::{Assignor, Consumer, ConsumerConfig, GroupConfig};
 use synod_client::{ClientConfig, Cluster};
 
 use crate::interop::client::Client;
 use crate::interop::world::World;
+use crate::support::process::{RUN_TIMEOUT, Running};
 
 /// Which library a member is made with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,40 +39,42 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A member at work.
 #[derive(Debug)]
-pub(crate) struct Member {
-    library: Library,
-    running: thread::JoinHandle<Vec<(i32, i64)>>,
+pub(crate) enum Member {
+    Own(thread::JoinHandle<Vec<(i32, i64)>>),
+    Other(Client, Box<Running>),
 }
 
 impl Member {
     /// Lets one join. It is to go on whatever happens to brokers; if it ends early, the test fails.
     pub(crate) fn start(library: Library, job: &Job, world: &World) -> Member {
-        let (job, bootstrap) = (job.clone(), world.bootstrap());
-        let running = match library {
+        let (client, protocol) = match library {
             Library::Own => {
                 let runtime = world.runtime.handle().clone();
-                let brokers = world.brokers.bootstrap();
-                thread::spawn(move || runtime.block_on(own(&job, brokers)))
+                let (job, brokers) = (job.clone(), world.brokers.bootstrap());
+                return Member::Own(thread::spawn(move || runtime.block_on(own(&job, brokers))));
             }
-            Library::Other(client) | Library::ConsumerProtocol(client) => {
-                let protocol =
-                    if library == Library::Other(client) { "classic" } else { "consumer" };
-                client.install();
-                thread::spawn(move || other(client, protocol, &job, &bootstrap))
-            }
+            Library::Other(client) => (client, "classic"),
+            Library::ConsumerProtocol(client) => (client, "consumer"),
         };
-        Member { library, running }
+        Member::Other(client, Box::new(client.spawn(&world.bootstrap(), &[follow(protocol, job)])))
     }
 
-    /// Whether it stopped although nobody told it to.
-    pub(crate) fn has_ended(&self) -> bool {
-        self.running.is_finished()
+    pub(crate) fn has_ended(&mut self) -> bool {
+        match self {
+            Member::Own(thread) => thread.is_finished(),
+            Member::Other(_, process) => process.has_ended(),
+        }
     }
 
     /// What it processed, in order, as partition and offset.
     pub(crate) fn join(self) -> Vec<(i32, i64)> {
-        let library = self.library;
-        self.running.join().unwrap_or_else(|_| panic!("{library:?}: a member failed"))
+        match self {
+            Member::Own(thread) => thread.join().expect("Synod's own member has not failed"),
+            Member::Other(client, process) => {
+                let places = client.results(&process.wait(RUN_TIMEOUT)).remove(0);
+                serde_json::from_value(places).expect("places from a driver")
+            }
+        }
     }
 }
 
@@ -94,8 +97,8 @@ async fn own(job: &Job, brokers: Vec<String>) -> Vec<(i32, i64)> {
     places
 }
 
-fn other(client: Client, protocol: &str, job: &Job, bootstrap: &str) -> Vec<(i32, i64)> {
-    let job = json!({
+fn follow(protocol: &str, job: &Job) -> Value {
+    json!({
         "do": "follow",
         "topic": job.topic,
         "group": job.group,
@@ -104,9 +107,7 @@ fn other(client: Client, protocol: &str, job: &Job, bootstrap: &str) -> Vec<(i32
         "commit_ms": COMMIT_INTERVAL.as_millis() as u64,
         "session_ms": SESSION_TIMEOUT.as_millis() as u64,
         "stop": path(&job.stop),
-    });
-    let places = client.run(bootstrap, &[job]).remove(0);
-    serde_json::from_value(places).expect("places from a driver")
+    })
 }
 
 fn path(path: &Path) -> &str {
