@@ -16,7 +16,7 @@ use synod_cluster::state_log::{Now, Request, Unserved};
 use synod_log::LogView;
 use synod_log::key::PartitionKey;
 use synod_replica::attached::{Attached, AttachedKind, Context, Next};
-use synod_replica::calls::{AppendAccepted, Call, Caller, Calls};
+use synod_replica::calls::{Call, Caller, Calls};
 use synod_replica::memory::{Budget, Charge};
 use synod_wire::ErrorCode;
 use synod_wire::batch::{BatchBuilder, Batches, Compression, ProducerStamp};
@@ -251,8 +251,9 @@ impl Deduplicator {
             Ok(batch) => {
                 let done = self.caller.reply(|result| Event::Appended(plan, reply, result));
                 let done = done.or_if_dropped(Err(ErrorCode::REQUEST_TIMED_OUT.code()));
-                // A call could reach the next leader, after that has read its log.
-                AppendAccepted(batch).serve(key, self.caller.calls(), done);
+                // The service of a later round may already have read the log without this batch.
+                let round = context.round.unwrap_or_default();
+                self.caller.calls().append_in_round(key, round, batch, done);
                 self.phase = Phase::Busy;
             }
         }

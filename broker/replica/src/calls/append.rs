@@ -50,6 +50,18 @@ impl Calls {
         });
         self.call(key, call, reply);
     }
+
+    /// As [`AppendAccepted`], but only this broker's replica appends it, and only while that leads
+    /// in `round`.
+    pub fn append_in_round(
+        &self,
+        key: PartitionKey,
+        round: u32,
+        batch: Bytes,
+        reply: Reply<Result<u64, i16>>,
+    ) {
+        serve(self, Destination { key, is_limited: false, round: Some(round) }, batch, reply);
+    }
 }
 
 impl Call for Append {
@@ -58,7 +70,7 @@ impl Call for Append {
     type Response = Result<u64, i16>;
 
     fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
-        serve(calls, (key, true), self.0, reply);
+        serve(calls, Destination { key, is_limited: true, round: None }, self.0, reply);
     }
 }
 
@@ -68,12 +80,18 @@ impl Call for AppendAccepted {
     type Response = Result<u64, i16>;
 
     fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
-        serve(calls, (key, false), self.0, reply);
+        serve(calls, Destination { key, is_limited: false, round: None }, self.0, reply);
     }
 }
 
-/// A partition, and whether `max.message.bytes` applies.
-type Destination = (PartitionKey, bool);
+#[derive(Clone, Copy)]
+struct Destination {
+    key: PartitionKey,
+    /// Whether `max.message.bytes` applies.
+    is_limited: bool,
+    /// See [`AppendItem::only_in`].
+    round: Option<u32>,
+}
 
 fn serve(calls: &Calls, to: Destination, batch: Bytes, reply: Reply<Result<u64, i16>>) {
     let reply = reply.map(|result: Result<u64, ErrorCode>| result.map_err(ErrorCode::code));
@@ -85,7 +103,7 @@ fn serve(calls: &Calls, to: Destination, batch: Bytes, reply: Reply<Result<u64, 
 
 fn check_and_append(
     calls: &Calls,
-    to @ (key, _): Destination,
+    to @ Destination { key, round, .. }: Destination,
     mut received: Received,
     effort: Effort,
     reply: AppendedReply,
@@ -104,7 +122,7 @@ fn check_and_append(
         Some(Err(error)) => Err(error.code(PRODUCE_VERSION)),
         None => Err(ErrorCode::REQUEST_TIMED_OUT),
     });
-    let items = vec![AppendItem { log_append_time, ..AppendItem::new(key, batch) }];
+    let items = vec![AppendItem { log_append_time, only_in: round, ..AppendItem::new(key, batch) }];
     let (reply, share) = (AppendReply::Outcomes(reply), Arc::new(()));
     calls.append_here(calls.shard_of(key), AppendRequest { items, acks: Acks::All, reply, share });
 }
@@ -112,7 +130,7 @@ fn check_and_append(
 /// As [`validate`], after the checks of the topic.
 fn check(
     calls: &Calls,
-    (key, is_limited): Destination,
+    Destination { key, is_limited, .. }: Destination,
     received: &mut Received,
     effort: Effort,
 ) -> Result<Option<(Batch, bool)>, ErrorCode> {

@@ -26,6 +26,9 @@ pub(crate) struct Admission<'a> {
 impl Admission<'_> {
     /// Whether the batch is to be appended, is a retry, or is rejected.
     pub(crate) fn check(&self, item: &AppendItem) -> Result<Verdict, AppendError> {
+        if item.only_in.is_some_and(|round| self.view.leading_round() != Some(round)) {
+            return Err(AppendError::NotLeader);
+        }
         // After an unsafe recovery, the object store may have offsets that the log has lost.
         if self.config.is_restoring || self.log.end() < self.view.tiered_end() {
             let continues = item.mirrored_in == self.view.leading_round()

@@ -70,12 +70,15 @@ pub struct AppendItem {
     pub connection: u64,
     /// For a batch of a mirror or a backup, which keeps its offsets: the round that fetched it.
     pub mirrored_in: Option<u32>,
+    /// For a batch that rests on what a service has read in this round. The batch may wait on the
+    /// shard until a later round, whose service has read the log without it.
+    pub only_in: Option<u32>,
     /// For a batch of a Produce request.
     pub disk_share: Option<Arc<dyn DiskShare>>,
 }
 
 impl AppendItem {
-    /// Creates a plain item: no broker timestamp, verification, fencing token or mirror round.
+    /// Creates a plain item: no broker timestamp, verification, fencing token or round.
     pub fn new(key: PartitionKey, batch: Batch) -> AppendItem {
         AppendItem {
             key,
@@ -85,6 +88,7 @@ impl AppendItem {
             claim: None,
             connection: 0,
             mirrored_in: None,
+            only_in: None,
             disk_share: None,
         }
     }

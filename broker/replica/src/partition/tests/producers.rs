@@ -122,6 +122,18 @@ fn same_batch_over_another_connection_counts_as_a_retry_only_after_a_while() {
 }
 
 #[test]
+fn batch_for_one_round_is_rejected_if_it_has_waited_until_the_next() {
+    let mut harness = Harness::ready();
+    harness.lead(2);
+    let only_in =
+        |round| AppendItem { only_in: Some(round), ..item(batch(&["x"], ProducerStamp::NONE)) };
+    assert_eq!(outcome(&mut harness, only_in(2)), Ok(0));
+    harness.lead(3);
+    assert_eq!(outcome(&mut harness, only_in(2)), Err(AppendError::NotLeader));
+    assert_eq!(outcome(&mut harness, only_in(3)), Ok(1));
+}
+
+#[test]
 fn next_batch_is_still_rejected_after_a_rejection_is_evicted() {
     let mut harness = Harness::ready();
     reject(&harness, &sequenced(0, &["x"]));
