@@ -82,7 +82,8 @@ impl Step<'_> {
 /// Each command results in exactly one [`Event`].
 pub(super) enum Command {
     Read(ReadState),
-    Write(WritePages),
+    /// With its number, which the event repeats.
+    Write(u64, WritePages),
     TakePermits(TakePermits),
     Append {
         key: PartitionKey,
@@ -102,7 +103,7 @@ impl fmt::Debug for Command {
 #[derive(Debug)]
 pub(super) enum Event {
     Read(Result<StateRead, StateError>),
-    Written(Result<(), StateError>),
+    Written(u64, Result<(), StateError>),
     Permitted(Result<Grant, StateError>),
     /// Dead letters of the state with this epoch.
     Appended {

@@ -240,8 +240,9 @@ impl Queues {
             (Command::Read(read), Some(key)) => {
                 caller.call(key, read, |it| respond(Event::Read(it.unwrap_or(Err(FAILED)))));
             }
-            (Command::Write(write), Some(key)) => {
-                caller.call(key, write, |it| respond(Event::Written(it.unwrap_or(Err(FAILED)))));
+            (Command::Write(call, write), Some(key)) => {
+                let event = move |it: Result<_, _>| Event::Written(call, it.unwrap_or(Err(FAILED)));
+                caller.call(key, write, move |it| respond(event(it)));
             }
             (Command::TakePermits(request), Some(key)) => {
                 let event = |it: Result<_, _>| respond(Event::Permitted(it.unwrap_or(Err(FAILED))));
@@ -251,7 +252,9 @@ impl Queues {
                 caller.spawn(|| respond(Event::Permitted(Err(FAILED))));
             }
             (Command::Read(_), None) => caller.spawn(|| respond(Event::Read(Err(FAILED)))),
-            (Command::Write(_), None) => caller.spawn(|| respond(Event::Written(Err(FAILED)))),
+            (Command::Write(call, _), None) => {
+                caller.spawn(move || respond(Event::Written(call, Err(FAILED))));
+            }
             (Command::Append { key, batch, epoch }, _) => {
                 let reply = caller.reply(move |result| respond(Event::Appended { epoch, result }));
                 caller.calls().append(key, AppendAccepted(batch), reply);

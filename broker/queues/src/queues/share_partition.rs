@@ -108,7 +108,7 @@ impl SharePartition {
                 // Loading it for each new record would cost as much as all its retries.
                 && (records.pages.is_empty() || records.retrying.is_empty())
         };
-        let is_busy = self.has_waiters() || self.store.is_calling || self.is_finding_start;
+        let is_busy = self.has_waiters() || self.store.is_calling() || self.is_finding_start;
         // Without a state it still remembers `latest` for the fetch that follows a short one.
         let is_unused = now_ms >= self.requested_ms + MAINTENANCE_MS;
         !is_busy && self.queue.as_ref().map_or(is_unused, is_settled)
@@ -119,7 +119,7 @@ impl SharePartition {
         if !matches!(action, Action::Resume | Action::Describe { .. }) {
             self.requested_ms = now_ms;
         }
-        if self.queue.is_some() || !(self.store.is_calling || self.store.is_failing()) {
+        if self.queue.is_some() || !(self.store.is_calling() || self.store.is_failing()) {
             self.latest = step.high_watermark;
         }
         match (action, &mut self.queue) {
@@ -150,12 +150,12 @@ impl SharePartition {
             (Action::Release { member, is_clean }, Some(queue)) => {
                 queue.records.release_member(&member, is_clean, &self.settings.share, now_ms);
             }
-            (Action::Release { .. }, None) if !self.store.is_calling => {}
+            (Action::Release { .. }, None) if !self.store.is_calling() => {}
             (action @ (Action::Update { .. } | Action::Release { .. }), None) => {
                 self.deferred.push((now_ms + RESPONSE_TIMEOUT_MS, action));
             }
             (Action::Resume, queue) => {
-                self.is_resuming |= queue.is_none() && !self.store.is_calling
+                self.is_resuming |= queue.is_none() && !self.store.is_calling()
             }
             (Action::Describe { reply }, _) => reply.send(Ok(self.describe(step.high_watermark))),
         }
@@ -190,34 +190,43 @@ impl SharePartition {
         let now_ms = step.now.mono_ms;
         let is_resumed = matches!(event, Event::Read(_)) && std::mem::take(&mut self.is_resuming);
         let may_be_deleted = is_resumed || self.settings.is_deleted;
+        if matches!(event, Event::Read(_) | Event::Permitted(_)) {
+            self.store.unblock();
+        }
+        let call = match event {
+            Event::Written(call, _) => call,
+            _ => self.store.last_call(),
+        };
         match event {
             // The group was deleted meanwhile, and only a fetch may start it again.
             Event::Read(Ok(StateRead { state: None, .. }))
                 if may_be_deleted && !self.has_waiters() =>
             {
                 self.unload(QueueError::Reset);
-                self.store.handle_success(now_ms);
+                self.store.handle_success(call, now_ms);
             }
             Event::Read(Ok(read)) => {
                 if self.queue.is_none() || read.epoch != self.store.epoch {
                     self.unload(QueueError::Reset);
                     self.load(&read, step);
                 }
-                self.store.handle_success(now_ms);
+                self.store.handle_success(call, now_ms);
             }
-            Event::Written(Ok(())) => {
-                let archived = self.store.handle_success(now_ms);
+            Event::Written(_, Ok(())) => {
+                let archived = self.store.handle_success(call, now_ms);
                 let Some(Queue { records, .. }) = &mut self.queue else { return };
-                records.pages.handle_written();
+                if call == self.store.last_call() {
+                    records.pages.handle_written();
+                }
                 archived.into_iter().for_each(|it| self.archiver.handle_durable(it, records));
             }
             Event::Read(Err(StateError::StaleEpoch))
-            | Event::Written(Err(StateError::StaleEpoch)) => {
+            | Event::Written(_, Err(StateError::StaleEpoch)) => {
                 self.unload(QueueError::Reset);
-                self.store.handle_success(now_ms);
+                self.store.handle_success(call, now_ms);
             }
             Event::Read(Err(error)) => self.handle_failure(error, now_ms),
-            Event::Written(Err(error)) => {
+            Event::Written(_, Err(error)) => {
                 self.queue.iter_mut().for_each(|queue| queue.records.is_dirty = true);
                 self.handle_failure(error, now_ms);
             }
@@ -241,7 +250,7 @@ impl SharePartition {
     /// After a failure, a write frees what may have been granted, and finds the cause.
     fn handle_permitted(&mut self, grant: Option<Grant>, now_ms: u64) {
         match grant {
-            Some(_) => self.store.is_calling = false,
+            Some(_) => self.store.handle_permitted(),
             None => self.store.handle_failure(now_ms),
         }
         if let Some(queue) = &mut self.queue {

@@ -1,8 +1,12 @@
 //! The calls that read and write the state of a share partition at its group coordinator.
 //!
-//! One call is in flight at a time, and each write holds all that no earlier write has confirmed.
-//! So one write covers all locks and acknowledgements since the previous one, and a failed write is
-//! simply followed by the next. A request for permits takes turns with them, but confirms nothing.
+//! Each write holds all that no earlier write has confirmed. So one write covers all locks and
+//! acknowledgements since the previous one, a failed write is simply followed by the next, and the
+//! coordinator may ignore a write that a later one has overtaken.
+//!
+//! A slow write is overlapped by the next one: across regions, a change that waited for the write
+//! before it would take twice as long. A request for permits follows the writes at once. Nothing
+//! follows such a request, whose permits a write would drop, nor a read.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -31,6 +35,15 @@ const CHECK_INTERVAL_MS: u64 = 10_000;
 const RETRY_STEP_MS: u64 = 10;
 const RETRY_MAX_MS: u64 = 2000;
 
+/// A write that has been in flight for this long is followed by the next one.
+pub(super) const OVERLAP_MS: u64 = 25;
+
+/// Most writes in flight. They span the longest round trip that brokers allow for.
+pub(super) const MAX_WRITES: usize = 16;
+
+/// The next write repeats the pages of an unconfirmed one, so it waits if there are more than this.
+const MAX_REPEATED_PAGES: usize = 8;
+
 /// The records that a response delivers to a member.
 pub(super) type Delivered = Option<(Arc<str>, Vec<AcquiredRange>)>;
 
@@ -52,22 +65,24 @@ pub(super) struct Store {
     /// The sequence number of the state that was read, and that of the first write since then.
     read_sequence: u64,
     first_sequence: Option<u64>,
-    /// Calls are numbered from 1. These are the last one sent, the last one that succeeded, and the
-    /// last one that a fetch waits for.
+    /// Reads and writes are numbered from 1. These are the last one sent, the highest one that
+    /// succeeded, and the last one that a fetch waits for.
     sent: u64,
     pub(super) succeeded: u64,
     wanted: u64,
-    pub(super) is_calling: bool,
-    /// The last call went before a request for permits.
-    has_passed_demand: bool,
+    in_flight_count: usize,
+    /// A read or a request for permits is in flight.
+    is_blocked: bool,
+    /// From when the last write may be overlapped, if it may at all.
+    overlap_ms: Option<u64>,
     failure_count: u64,
     /// When the last call ended.
     returned_ms: u64,
     /// The start offset and the counts of the last write, and when the next one is due.
     shown: (u64, StateCounts),
     lazy_write_ms: Option<u64>,
-    /// The dead letters that the next successful write makes durable.
-    archived: Vec<Range<u64>>,
+    /// Dead letters that are not durable yet, each with the first write that holds it.
+    archived: Vec<(u64, Range<u64>)>,
     pending: VecDeque<Pending>,
 }
 
@@ -83,8 +98,9 @@ impl Store {
             sent: 0,
             succeeded: 0,
             wanted: 0,
-            is_calling: false,
-            has_passed_demand: false,
+            in_flight_count: 0,
+            overlap_ms: None,
+            is_blocked: false,
             failure_count: 0,
             returned_ms: 0,
             shown: Default::default(),
@@ -92,6 +108,10 @@ impl Store {
             archived: Vec::new(),
             pending: VecDeque::new(),
         }
+    }
+
+    pub(super) fn is_calling(&self) -> bool {
+        self.in_flight_count > 0
     }
 
     pub(super) fn is_failing(&self) -> bool {
@@ -105,7 +125,7 @@ impl Store {
 
     /// Makes sure that the state epoch is checked now, or soon enough.
     pub(super) fn check(&mut self, is_urgent: bool, now_ms: u64) {
-        if is_urgent || (!self.is_calling && now_ms >= self.returned_ms + CHECK_INTERVAL_MS) {
+        if is_urgent || (!self.is_calling() && now_ms >= self.returned_ms + CHECK_INTERVAL_MS) {
             self.wanted = self.next_call();
         }
     }
@@ -139,43 +159,65 @@ impl Store {
             }
         }
         self.pending.front().into_iter().for_each(|it| step.wake_at(it.deadline_ms));
-        if self.is_calling {
+        if self.is_blocked || (self.is_calling() && self.is_failing()) {
             return;
         }
         let retry_ms = self.returned_ms + RETRY_MAX_MS.min(self.failure_count * RETRY_STEP_MS);
         if now_ms < retry_ms {
             return step.wake_at(retry_ms);
         }
-        if self.has_passed_demand && demand.is_some() {
-            return self.take_permits(demand, settings, step);
-        }
-        let must_read = state.is_none() || self.wanted > self.succeeded || self.is_failing();
-        let write = state.and_then(|(records, counts)| {
-            // A write checks the epoch as well, and a read would return all pages.
-            records.is_dirty |= may_read && must_read && !records.pages.is_empty();
-            self.is_write_due(records, counts, step)
-                .then(|| self.write(records, counts, settings, step))
-        });
-        let command = match write {
-            Some(write) => write,
-            None if may_read && must_read => {
-                Command::Read(ReadState { key: self.key.clone(), round: self.round })
+        let must_read = state.is_none() || self.wanted > self.sent || self.is_failing();
+        let must_read = must_read && may_read;
+        match state {
+            Some((records, counts)) if self.is_calling() => {
+                records.is_dirty |= must_read;
+                match self.overlap_ms.filter(|_| self.in_flight_count < MAX_WRITES) {
+                    _ if !records.is_dirty => {}
+                    Some(due_ms) if now_ms >= due_ms => self.write(records, counts, settings, step),
+                    Some(due_ms) => return step.wake_at(due_ms),
+                    None => return,
+                }
             }
-            None => return self.take_permits(demand, settings, step),
-        };
-        self.has_passed_demand = demand.is_some();
-        (self.sent, self.is_calling) = (self.sent + 1, true);
-        step.commands.push(command);
+            Some((records, counts)) => {
+                // A write checks the epoch as well, and a read would return all pages.
+                records.is_dirty |= must_read && !records.pages.is_empty();
+                if self.is_write_due(records, counts, step) {
+                    self.write(records, counts, settings, step);
+                } else if must_read {
+                    return self.read(step);
+                }
+            }
+            None if must_read && !self.is_calling() => return self.read(step),
+            None => return,
+        }
+        if let Some(demand) = demand {
+            self.take_permits(demand, settings, step);
+        }
     }
 
-    fn take_permits(&mut self, demand: Option<Demand>, settings: &Settings, step: &mut Step<'_>) {
-        let Some(demand) = demand else { return };
-        let Store { round, epoch, sequence, .. } = *self;
-        let limits = settings.share.limits;
-        let request = TakePermits { key: self.key.clone(), round, epoch, sequence, limits, demand };
-        self.has_passed_demand = false;
-        self.is_calling = true;
-        step.commands.push(Command::TakePermits(request));
+    fn read(&mut self, step: &mut Step<'_>) {
+        self.sent += 1;
+        self.is_blocked = true;
+        self.send(Command::Read(ReadState { key: self.key.clone(), round: self.round }), step);
+    }
+
+    fn take_permits(&mut self, demand: Demand, settings: &Settings, step: &mut Step<'_>) {
+        let request = TakePermits {
+            key: self.key.clone(),
+            round: self.round,
+            epoch: self.epoch,
+            sequence: self.first_sequence.map_or(self.read_sequence, |_| self.sequence),
+            held_count: self.shown.1.in_flight,
+            limits: settings.share.limits,
+            demand,
+        };
+        self.is_blocked = true;
+        self.send(Command::TakePermits(request), step);
+    }
+
+    fn send(&mut self, command: Command, step: &mut Step<'_>) {
+        self.in_flight_count += 1;
+        step.commands.push(command);
     }
 
     fn is_write_due(
@@ -203,13 +245,14 @@ impl Store {
         records: &mut Records,
         counts: StateCounts,
         settings: &Settings,
-        step: &Step<'_>,
-    ) -> Command {
+        step: &mut Step<'_>,
+    ) {
+        self.sent += 1;
         let start_offset = records.start();
         self.shown = (start_offset, counts);
         self.lazy_write_ms = None;
         records.is_dirty = false;
-        self.archived.append(&mut records.archived);
+        self.archived.extend(records.archived.drain(..).map(|offsets| (self.sent, offsets)));
         // The clock puts it above the writes of an earlier service of this round, which may still
         // be in flight.
         self.sequence = (self.sequence + 1).max(step.now.mono_ms << 10);
@@ -220,27 +263,51 @@ impl Store {
         let Store { round, epoch, sequence, read_sequence, .. } = *self;
         let write = WriteState { key: self.key.clone(), round, epoch, sequence, state };
         let encode = |page: Range<u64>| (page.start, records.encode_page(page, step.now));
-        Command::Write(WritePages {
+        let pages = WritePages {
             write,
             read_sequence,
             first_sequence,
             replaced: rewrite.replaced,
             pages: rewrite.pages.into_iter().map(encode).collect(),
-        })
+        };
+        let is_small = pages.pages.len() <= MAX_REPEATED_PAGES;
+        self.overlap_ms = is_small.then_some(step.now.mono_ms + OVERLAP_MS);
+        self.send(Command::Write(self.sent, pages), step);
+    }
+
+    /// The number of the read in flight, or of the newest write.
+    pub(super) fn last_call(&self) -> u64 {
+        self.sent
     }
 
     /// Returns the dead letters that have become durable.
-    pub(super) fn handle_success(&mut self, now_ms: u64) -> Vec<Range<u64>> {
-        (self.is_calling, self.failure_count, self.returned_ms) = (false, 0, now_ms);
-        self.succeeded = self.sent;
-        while self.pending.front().is_some_and(|it| it.call <= self.succeeded) {
+    pub(super) fn handle_success(&mut self, call: u64, now_ms: u64) -> Vec<Range<u64>> {
+        self.in_flight_count -= 1;
+        self.returned_ms = now_ms;
+        self.succeeded = self.succeeded.max(call);
+        if call == self.sent {
+            self.failure_count = 0;
+        }
+        while self.pending.front().is_some_and(|it| it.call <= call) {
             self.respond(Ok(()));
         }
-        std::mem::take(&mut self.archived)
+        let durable = self.archived.extract_if(.., |(first, _)| *first <= call);
+        durable.map(|(_, offsets)| offsets).collect()
+    }
+
+    /// A read or a request for permits has returned, whatever its result.
+    pub(super) fn unblock(&mut self) {
+        self.is_blocked = false;
+    }
+
+    /// A request for permits confirms nothing.
+    pub(super) fn handle_permitted(&mut self) {
+        self.in_flight_count -= 1;
     }
 
     pub(super) fn handle_failure(&mut self, now_ms: u64) {
-        (self.is_calling, self.returned_ms) = (false, now_ms);
+        self.in_flight_count -= 1;
+        self.returned_ms = now_ms;
         self.failure_count += 1;
     }
 

@@ -22,8 +22,11 @@ pub struct TakePermits {
     pub key: StateKey,
     pub round: u32,
     pub epoch: u64,
-    /// The sequence number of the leader's last write. A later write voids this request.
+    /// The sequence number of the leader's last write, which may still be in flight. Permits are
+    /// reserved only on top of exactly that write, so that no late write drops them.
     pub sequence: u64,
+    /// The records in flight according to that write.
+    pub held_count: u64,
     pub limits: DeliveryLimits,
     pub demand: Demand,
 }
@@ -44,19 +47,22 @@ pub struct Grant {
 }
 
 impl TakePermits {
-    /// How many more records the group may have in flight.
+    /// How many more records the group may have in flight, once the leader's last write is stored.
     pub(super) fn free_count(
         &self,
         state: &GroupsState,
         image: &MetadataImage,
     ) -> Result<u64, StateError> {
-        self.own_state(state)?;
+        let own = self.own_state(state)?;
         let Some(limit) = self.limits.in_flight else { return Ok(u64::MAX) };
         let partitions = state.group(&self.key.group).into_iter().flat_map(|it| &it.partitions);
         // A deleted topic keeps its states for a restore, but no leader ends their locks.
         let live = partitions.filter(|(key, _)| image.deleted_topic(TopicId::of(**key)).is_none());
         let states = live.filter_map(|(_, stored)| stored.state.as_ref());
-        Ok(limit.saturating_sub(states.map(|it| it.counts.in_flight).sum()))
+        let stored_count: u64 = states.map(|it| it.counts.in_flight).sum();
+        let older = own.state.as_ref().filter(|_| own.sequence < self.sequence);
+        let freed_count = older.map_or(0, |it| it.counts.in_flight.saturating_sub(self.held_count));
+        Ok(limit.saturating_sub(stored_count.saturating_sub(freed_count)))
     }
 
     /// Counts the permits as in flight, or as many of them as still fit.
@@ -68,6 +74,9 @@ impl TakePermits {
     ) -> Outcome<Grant, StateError> {
         let count = grant.count.min(self.free_count(state, image)?);
         let mut next = self.own_state(state)?.clone();
+        if next.sequence != self.sequence {
+            return Err(StateError::StaleEpoch);
+        }
         next.state.as_mut().ok_or(StateError::StaleEpoch)?.counts.in_flight += count;
         let record = StateRecord::of(&self.key.group, self.key.partition_key(), Some(next));
         Ok((Vec::from_iter((count > 0).then_some(record)), Grant { count, ..grant }))

@@ -120,6 +120,7 @@ mod tests {
 
     fn request(partition: u32, rate: Option<u64>, wanted: u64) -> TakePermits {
         TakePermits {
+            held_count: 0,
             key: StateKey { group: "g".into(), topic: TopicId::from_bytes([7; 16]), partition },
             round: 1,
             epoch: 1,

@@ -257,11 +257,28 @@ fn limited_partition(lab: &mut Lab, partition: u32, wanted: u64) -> TakePermits 
     let epoch = read.unwrap().epoch;
     lab.write_state(WriteState { key: key.clone(), ..write(1, epoch, 1) }).now().unwrap();
     let limits = DeliveryLimits { rate: None, in_flight: Some(3) };
-    TakePermits { key, round: 1, epoch, sequence: 1, limits, demand: Demand { wanted, unused: 0 } }
+    let demand = Demand { wanted, unused: 0 };
+    TakePermits { key, round: 1, epoch, sequence: 1, held_count: 0, limits, demand }
 }
 
 fn take(lab: &mut Lab, request: &TakePermits) -> Waiting<Result<Grant, StateError>> {
     lab.ask(|reply| GroupRequest::State(StateRequest::Permits(request.clone(), reply)))
+}
+
+#[test]
+fn request_behind_an_undecided_write_gets_what_that_frees_but_nothing_if_it_overtakes_it() {
+    let mut lab = Lab::new();
+    let first = limited_partition(&mut lab, 0, 3);
+    assert_eq!(take(&mut lab, &first).now().unwrap().count, 3);
+    let next = TakePermits { sequence: 2, ..first.clone() };
+    assert_eq!(take(&mut lab, &next).now(), Err(StaleEpoch), "the write would drop its permits");
+
+    lab.deciding = false;
+    let written = lab.write_state(write(1, first.epoch, 2));
+    let grant = take(&mut lab, &next);
+    lab.deciding = true;
+    lab.step();
+    assert_eq!((written.now(), grant.now().unwrap().count), (Ok(()), 3));
 }
 
 #[test]

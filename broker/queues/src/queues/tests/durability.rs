@@ -6,6 +6,7 @@ use synod_groups::groups::partition_state::StateError;
 use super::world::{KEY, LOCK_MS, Waiting, World, acks, exactly};
 use crate::queues::AckKind::{Accept, Release};
 use crate::queues::records::Records;
+use crate::queues::store::{MAX_WRITES, OVERLAP_MS};
 use crate::queues::{Action, QueueError};
 
 #[test]
@@ -41,6 +42,40 @@ fn acknowledgements_during_a_write_share_the_next_one() {
     assert_eq!(poll(), [Some(Ok(())), None, None]);
     world.complete_one();
     assert_eq!((poll(), world.commands.len()), ([None, Some(Ok(())), Some(Ok(()))], 0));
+}
+
+#[test]
+fn slow_write_is_overlapped_and_each_write_confirms_only_what_it_holds() {
+    let mut world = World::new(|_| {});
+    world.produce("---");
+    world.fetch("a", 3);
+    world.is_holding = true;
+    let responses = [0, 1, 2].map(|offset| {
+        let response = world.begin_acks("a", acks(&[offset], Accept));
+        world.pass(OVERLAP_MS);
+        response
+    });
+    let poll = || responses.each_ref().map(|it| it.try_recv().ok());
+    assert_eq!((poll(), world.commands.len()), ([None; 3], 3));
+    world.complete(1);
+    assert_eq!(poll(), [Some(Ok(())), Some(Ok(())), None]);
+    world.complete(0);
+    assert_eq!((poll()[2], world.stored.state.as_ref().unwrap().start_offset), (None, 2));
+    world.complete(0);
+    assert_eq!((poll()[2], world.commands.len()), (Some(Ok(())), 0));
+}
+
+#[test]
+fn silent_coordinator_gets_a_limited_number_of_writes() {
+    let mut world = World::new(|_| {});
+    world.produce(&"-".repeat(40));
+    world.fetch("a", 40);
+    world.is_holding = true;
+    for offset in 0..40 {
+        world.begin_acks("a", acks(&[offset], Accept));
+        world.pass(OVERLAP_MS);
+    }
+    assert_eq!(world.commands.len(), MAX_WRITES);
 }
 
 #[test]

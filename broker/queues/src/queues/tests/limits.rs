@@ -3,10 +3,11 @@
 use synod_cluster::reply::Reply;
 use synod_groups::groups::partition_state::{Demand, StateError};
 
-use super::world::{LOCK_MS, RETRY_MS, World, exactly};
+use super::world::{LOCK_MS, RETRY_MS, World, acks, exactly};
 use crate::queues::AckKind::Accept;
 use crate::queues::Action;
-use crate::queues::context::Event;
+use crate::queues::context::{Command, Event};
+use crate::queues::store::OVERLAP_MS;
 
 const NONE: [u64; 0] = [];
 
@@ -61,6 +62,21 @@ fn fetch_gets_no_more_than_its_permits_and_waits_for_other_partitions() {
     assert_eq!(waiting.poll(), Some(vec![2]));
     world.fail_over();
     assert_eq!(world.fetch("z", 5), NONE);
+}
+
+#[test]
+fn request_for_permits_follows_the_write_that_frees_them_and_holds_up_the_next_one() {
+    let mut world = limited(2);
+    world.produce("---");
+    assert_eq!(world.fetch("x", 2), [0, 1]);
+    world.is_holding = true;
+    world.begin_acks("x", acks(&[0], Accept));
+    let waiting = world.wait("y", exactly(1));
+    world.begin_acks("x", acks(&[1], Accept));
+    world.pass(10 * OVERLAP_MS);
+    assert!(matches!(world.commands[..], [Command::Write(..), Command::TakePermits(_)]));
+    (0..3).for_each(|_| world.complete_one());
+    assert_eq!(waiting.poll(), Some(vec![2]));
 }
 
 #[test]

@@ -13,6 +13,7 @@ use super::world::{LOCK_MS, Waiting, World, acks, dead_letters, exactly, offsets
 use crate::queues::AckKind::{self, Accept, Reject, Release, Renew};
 use crate::queues::context::Event;
 use crate::queues::records::Records;
+use crate::queues::store::OVERLAP_MS;
 use crate::queues::{FetchLimits, Fetched, PAGE_SIZE, QueueError};
 
 const MEMBERS: [&str; 3] = ["x", "y", "z"];
@@ -23,6 +24,8 @@ type Confirmation = Receiver<Result<(), QueueError>>;
 struct Model {
     world: World,
     random: Random,
+    /// Calls last so long that writes overlap.
+    is_distant: bool,
     /// The key of each record that must be delivered.
     keys: BTreeMap<u64, char>,
     fetches: Vec<(&'static str, u64, Waiting)>,
@@ -51,7 +54,19 @@ impl Model {
         world.value_size = random.pick(&[8, 400]);
         world.codec = random.pick(&[Compression::None, Compression::Lz4]);
         let (keys, fetches, holders, acks, attempted, confirmed, late) = Default::default();
-        Model { world, random, keys, fetches, holders, acks, attempted, confirmed, late }
+        let is_distant = seed % 3 == 2;
+        Model {
+            world,
+            random,
+            is_distant,
+            keys,
+            fetches,
+            holders,
+            acks,
+            attempted,
+            confirmed,
+            late,
+        }
     }
 
     fn act(&mut self) {
@@ -86,6 +101,9 @@ impl Model {
             _ => self.world.disk.set_resident(self.random.chance(70)),
         }
         self.observe();
+        if self.is_distant {
+            self.pass(OVERLAP_MS);
+        }
     }
 
     fn produce(&mut self) {
@@ -134,7 +152,9 @@ impl Model {
         world.state_error = random.chance(5).then_some(StateError::Unavailable);
         world.append_error = random.chance(20).then_some(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         let event = match world.execute(command) {
-            Event::Written(_) if random.chance(5) => Event::Written(Err(StateError::Unavailable)),
+            Event::Written(call, _) if random.chance(5) => {
+                Event::Written(call, Err(StateError::Unavailable))
+            }
             Event::Permitted(_) if random.chance(5) => {
                 Event::Permitted(Err(StateError::Unavailable))
             }
@@ -239,7 +259,7 @@ fn run(seed: u64) {
 
 #[test]
 fn every_record_has_one_holder_keeps_its_order_and_ends_accepted_or_dead() {
-    (0..100).for_each(run);
+    (0..150).for_each(run);
 }
 
 #[test]

@@ -5,8 +5,9 @@ use synod_log::random::Random;
 use synod_wire::jobs::Outcome;
 
 use super::world::{KEY, World, exactly};
-use crate::queues::context::Event;
+use crate::queues::context::{Command, Event};
 use crate::queues::records::Records;
+use crate::queues::store::OVERLAP_MS;
 use crate::queues::{Action, Change, Description, QueueError, Summary};
 
 const HOUR_MS: u64 = 3_600_000;
@@ -99,14 +100,51 @@ fn pages_of_a_failed_write_are_written_again_whether_or_not_it_was_stored() {
         let reply = synod_cluster::reply::Reply::new(drop);
         world.send(Action::Update { change: Change::Finish(100..600), reply });
         let write = world.commands.remove(0);
+        let Command::Write(call, _) = write else { panic!("a write") };
         if is_stored {
             world.execute(write);
         }
-        world.deliver(Event::Written(Err(StateError::Unavailable)));
+        world.deliver(Event::Written(call, Err(StateError::Unavailable)));
         world.is_holding = false;
         world.pass(100);
         assert_eq!(reloaded(&mut world).lag, 500);
     }
+}
+
+#[test]
+fn write_of_many_pages_is_not_overlapped_by_one_that_would_repeat_them() {
+    for (step, write_count) in [(2000, 2), (50, 1)] {
+        let mut world = with_backlog(2000);
+        world.is_holding = true;
+        let finish = |world: &mut World, offset: u64| {
+            let reply = synod_cluster::reply::Reply::new(drop);
+            world.send(Action::Update { change: Change::Finish(offset..offset + 1), reply });
+        };
+        finish(&mut world, 0);
+        (1..2000).step_by(step).for_each(|offset| finish(&mut world, offset));
+        world.complete_one();
+        finish(&mut world, 2);
+        world.pass(OVERLAP_MS);
+        assert_eq!(world.commands.len(), write_count);
+    }
+}
+
+#[test]
+fn pages_of_a_lost_write_are_repeated_although_the_write_before_it_succeeded() {
+    let mut world = with_backlog(1000);
+    world.is_holding = true;
+    for offsets in [100..110, 800..810] {
+        let reply = synod_cluster::reply::Reply::new(drop);
+        world.send(Action::Update { change: Change::Finish(offsets), reply });
+        world.pass(OVERLAP_MS);
+    }
+    world.state_error = Some(StateError::Unavailable);
+    world.complete(1);
+    world.state_error = None;
+    world.is_holding = false;
+    world.settle();
+    world.pass(100);
+    assert_eq!(reloaded(&mut world).lag, 980);
 }
 
 #[test]

@@ -200,11 +200,11 @@ impl World {
     pub(super) fn execute(&mut self, command: Command) -> Event {
         match (command, self.state_error) {
             (Command::Read(_), Some(error)) => Event::Read(Err(error)),
-            (Command::Write(_), Some(error)) => Event::Written(Err(error)),
+            (Command::Write(call, _), Some(error)) => Event::Written(call, Err(error)),
             (Command::TakePermits(_), Some(error)) => Event::Permitted(Err(error)),
             (Command::TakePermits(request), None) => Event::Permitted(self.grant(&request)),
             (Command::Read(_), None) => Event::Read(Ok(self.stored.clone())),
-            (Command::Write(pages), None) => Event::Written(self.write(pages)),
+            (Command::Write(call, pages), None) => Event::Written(call, self.write(pages)),
             (Command::Append { batch, epoch, .. }, _) => {
                 if self.append_error.is_none() {
                     let (size, records) = (batch.len(), records_of(&[batch]));
@@ -222,7 +222,9 @@ impl World {
 
     fn grant(&mut self, request: &TakePermits) -> Result<Grant, StateError> {
         self.demands.push(request.demand);
-        let state = self.stored.state.as_mut().filter(|_| request.epoch == self.stored.epoch);
+        let is_current =
+            (request.epoch, request.sequence) == (self.stored.epoch, self.stored.sequence);
+        let state = self.stored.state.as_mut().filter(|_| is_current);
         let in_flight = &mut state.ok_or(StateError::StaleEpoch)?.counts.in_flight;
         let limit = request.limits.in_flight.unwrap_or(u64::MAX);
         let free_count = limit.saturating_sub(*in_flight + self.held_elsewhere);
@@ -242,7 +244,10 @@ impl World {
         if write.epoch != self.stored.epoch {
             return Err(StateError::StaleEpoch);
         }
-        assert!(write.sequence > self.stored.sequence);
+        assert_ne!(write.sequence, self.stored.sequence);
+        if write.sequence < self.stored.sequence {
+            return Ok(());
+        }
         if self.partition.settings.share.limits.in_flight.is_some() {
             assert!(write.state.counts.in_flight <= self.stored_in_flight(), "a permit is missing");
         }
@@ -264,7 +269,11 @@ impl World {
 
     /// Completes the oldest command.
     pub(super) fn complete_one(&mut self) {
-        let command = self.commands.remove(0);
+        self.complete(0);
+    }
+
+    pub(super) fn complete(&mut self, index: usize) {
+        let command = self.commands.remove(index);
         let event = self.execute(command);
         self.deliver(event);
     }
