@@ -76,13 +76,20 @@ impl Admin {
         &self,
         partition: TopicPartition,
     ) -> Result<Vec<HangingTransaction>, Error> {
-        let all = self.hanging_in(vec![partition.clone()]).await?;
+        let all = self.hanging_in(vec![partition]).await?;
         for hanging in &all {
-            let ask = |connection, _| abort(connection, hanging);
-            let answers = self.cluster.ask_leaders([partition.clone()], ask).await;
-            answers.into_values().collect::<Result<(), _>>()?;
+            self.abort_hanging(hanging).await?;
         }
         Ok(all)
+    }
+
+    /// Aborts one of the transactions that [`Admin::hanging_in`] has just returned.
+    ///
+    /// # Errors
+    /// The request to the partition's leader failed.
+    pub async fn abort_hanging(&self, hanging: &HangingTransaction) -> Result<(), Error> {
+        let ask = |connection, _| abort(connection, hanging);
+        self.cluster.ask_leaders([hanging.partition.clone()], ask).await.into_values().collect()
     }
 
     /// A coordinator tracks a partition from before a transaction's first record until after its

@@ -161,7 +161,26 @@ let response = tokio::select! {
     pub async fn abort_transaction(&self, id: &str) -> Result<(), Error> {
         // Check that the id exists, because InitProducerId would create it.
         self.transaction(id).await?;
+        self.fence(id, 0).await
+    }
+
+    /// As [`Admin::abort_transaction`], but only for the transaction with this
+    /// [`started_ms`](TransactionDescription::started_ms). Kafka cannot check that, and aborts
+    /// whichever is open.
+    ///
+    /// # Errors
+    /// [`Error::Broker`], with `INVALID_TXN_STATE` if that transaction has ended.
+    pub async fn abort_transaction_started_at(
+        &self,
+        id: &str,
+        started_ms: i64,
+    ) -> Result<(), Error> {
+        self.fence(id, started_ms).await
+    }
+
+    async fn fence(&self, id: &str, started_ms: i64) -> Result<(), Error> {
         let request = InitProducerIdRequest {
+            synod: started_ms,
             transactional_id: Some(id.into()),
             transaction_timeout_ms: TIMEOUT_MS,
             producer_id: -1,

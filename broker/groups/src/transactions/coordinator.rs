@@ -316,6 +316,9 @@ impl Coordinator {
                 }
                 self.decide(id, reply, move |known| rules::end(known, &end, now_ms));
             }
+            TransactionRequest::Abort(id, started_ms, reply) => {
+                self.decide(id, reply, move |known| rules::abort(known, started_ms, now_ms));
+            }
             TransactionRequest::Marked(id, number, partitions) => {
                 self.handle_marked(&id, number, &partitions);
             }

@@ -27,6 +27,9 @@ pub enum TransactionRequest {
     Verify(Str, Producer, BTreeSet<TopicPartition>, Answer<u64>),
     /// Ends the transaction. The answer is what the producer goes on as.
     End(Str, End, Answer<Producer>),
+    /// An operator aborts the open transaction and fences its producer, if the transaction began at
+    /// this time. Otherwise nothing changes.
+    Abort(Str, i64, Answer<()>),
     /// These partitions have the marker that ends the transaction, by [`Ended::number`].
     Marked(Str, u64, BTreeSet<TopicPartition>),
     /// How the transaction stands; `None` for an id that is not known.
@@ -45,6 +48,7 @@ impl Request for TransactionRequest {
             Self::Add(.., reply) => reply.send(Err(error)),
             Self::Verify(.., reply) => reply.send(Err(error)),
             Self::End(.., reply) => reply.send(Err(error)),
+            Self::Abort(.., reply) => reply.send(Err(error)),
             // Whoever coordinates next has it marked again.
             Self::Marked(..) => {}
             Self::Describe(_, reply) => reply.send(Err(error)),

@@ -259,6 +259,18 @@ pub(super) fn expire(known: Option<&Transaction>, who: Producer, now_ms: i64) ->
     }
 }
 
+/// An operator aborts the transaction that began at `started_ms`, and no later one.
+pub(super) fn abort(known: Option<&Transaction>, started_ms: i64, now_ms: i64) -> Step<()> {
+    match known.filter(|known| known.started_ms == Some(started_ms)) {
+        Some(known) if known.phase == Phase::Ongoing => {
+            (Some(fenced(known, false, now_ms)), Ok(()))
+        }
+        // The request may be a repeat.
+        Some(known) if known.phase == Phase::Prepared(Outcome::Abort) => (None, Ok(())),
+        _ => refuse(TransactionError::InvalidState),
+    }
+}
+
 /// Whether the id was not used for so long that it can be forgotten.
 pub(super) fn is_idle(known: &Transaction, now_ms: i64, expiration_ms: i64) -> bool {
     let rests = matches!(known.phase, Phase::Empty | Phase::Complete(_));

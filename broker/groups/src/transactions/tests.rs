@@ -3,6 +3,7 @@
 //!
 //! `TEST_SEEDS=n` runs `n` schedules, and `TEST_SEED=n` runs only seed `n`.
 
+mod aborts;
 mod awaited_offsets;
 mod late;
 mod limits;

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 use synod_client::admin::{Admin, HangingTransaction, TransactionDescription};
 use synod_client::cluster::TopicPartition;
+use synod_wire::ErrorCode;
 use synod_wire::security::Escaped;
 
 use crate::access::admin_args::AdminArgs;
@@ -208,10 +209,11 @@ async fn abort(args: AbortArgs) -> Result<(), Failure> {
     if let (Some(topic), Some(partition)) = (args.topic, args.partition) {
         topic_names::find(admin.cluster(), &topic).await?;
         let partition = TopicPartition::new(topic, partition);
-        if plan::is_shown(args.yes) {
-            plan::agree(args.yes, async |_| plan_for_hanging(&admin, &partition).await).await?;
+        let make = async |_: Option<&_>| plan_for_hanging(&admin, &partition).await;
+        let aborted = plan::agree(args.yes, make).await?.facts;
+        for hanging in &aborted {
+            admin.abort_hanging(hanging).await?;
         }
-        let aborted = admin.abort_hanging_transactions(partition.clone()).await?;
         if aborted.is_empty() {
             let hint =
                 "`synod transaction list --open` shows transactions that can be aborted by id";
@@ -220,8 +222,19 @@ async fn abort(args: AbortArgs) -> Result<(), Failure> {
         return show_hanging(&args.admin, &aborted, "ABORTED FROM");
     }
     let aborted = Aborted { id: args.id.unwrap_or_default() };
-    plan::agree(args.yes, async |_| plan_for_open(&admin, &aborted.id).await).await?;
-    admin.abort_transaction(&aborted.id).await?;
+    let plan = plan::agree(args.yes, async |_| plan_for_open(&admin, &aborted.id).await).await?;
+    match plan.facts {
+        // A script has seen no transaction, and relies on the producer being fenced.
+        Some((.., started_ms)) if plan::is_shown(args.yes) => {
+            match admin.abort_transaction_started_at(&aborted.id, started_ms).await {
+                Err(error) if error.code() == Some(ErrorCode::INVALID_TXN_STATE) => {
+                    return Err(plan::no_longer_holds(plan.conflict));
+                }
+                result => result?,
+            }
+        }
+        _ => admin.abort_transaction(&aborted.id).await?,
+    }
     args.admin
         .show(&aborted, |it| print(&format!("{}: no transaction is open now\n", Escaped(&it.id))))
 }

@@ -59,9 +59,14 @@ pub(crate) async fn agree<P: Plan>(
         None => return make(None).await,
     };
     match plan.conflict(&make(Some(&plan)).await?) {
-        Some(conflict) => Err(Failure::failed(format!(
-            "nothing was changed, because {conflict} since the preview; begin again"
-        ))),
+        Some(conflict) => Err(no_longer_holds(&conflict)),
         None => Ok(plan),
     }
+}
+
+/// The failure of a plan with a [conflict](Plan::conflict).
+pub(crate) fn no_longer_holds(conflict: &str) -> Failure {
+    Failure::failed(format!(
+        "nothing was changed, because {conflict} since the preview; begin again"
+    ))
 }

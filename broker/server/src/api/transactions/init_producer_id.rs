@@ -32,6 +32,7 @@ pub(crate) async fn handle(
         }
         Ok(None) => next_id(context).await.map(|id| Producer { id, epoch: 0 }),
         Ok(Some("")) => Err(ErrorCode::INVALID_REQUEST),
+        Ok(Some(_)) if request.synod != 0 => abort(context, &request).await,
         Ok(Some(_)) => begin(context, header, &request).await,
     };
     match producer {
@@ -63,6 +64,14 @@ async fn begin(
     let id = request.transactional_id.clone().unwrap_or_default();
     let begun = ask(context, &id, |id, reply| TransactionRequest::Init(id, begin, reply)).await;
     begun.map_err(|error| error.code(header.api_version >= FENCED_FROM))
+}
+
+/// Synod's own tools name the transaction that they abort, and do not become its producer.
+async fn abort(context: &Context, request: &InitProducerIdRequest) -> Result<Producer, ErrorCode> {
+    let id = request.transactional_id.clone().unwrap_or_default();
+    let abort = |id, reply| TransactionRequest::Abort(id, request.synod, reply);
+    ask(context, &id, abort).await.map_err(|error| error.code(true))?;
+    Ok(Producer { id: -1, epoch: -1 })
 }
 
 /// An id that no producer ever had.

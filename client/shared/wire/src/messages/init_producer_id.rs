@@ -23,6 +23,8 @@ structs! {
         enable_2pc: bool => 6..;
         /// Whether to keep a transaction that has been prepared.
         keep_prepared_txn: bool => 6..;
+        /// Synod's own: only abort the open transaction that began at this time, in ms since 1970.
+        synod: i64 => 2.., tag 21337;
     }
 
     /// The answer to [`InitProducerIdRequest`].
