@@ -292,7 +292,7 @@ pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     runtime.expect("a runtime").block_on(future)
 }
 
-async fn cluster(broker: &Broker) -> Cluster {
+pub(crate) async fn cluster(broker: &Broker) -> Cluster {
     Cluster::connect(ClientConfig::new([broker.kafka()])).await.expect("the broker answers")
 }
 

@@ -2,11 +2,14 @@
 
 use std::thread;
 
+use synod_client::admin::Admin;
+use synod_wire::ErrorCode;
+
 use super::http::Http;
 use super::pages::{Browser, Page};
-use super::scene::{ARGS, eventually, open_transaction, synod};
-use crate::client::block_on;
+use super::scene::{ARGS, eventually, join, open_transaction, synod};
 use crate::client::transactions::record;
+use crate::client::{block_on, cluster};
 use crate::mirror::Cli;
 use crate::support::broker::Broker;
 
@@ -96,17 +99,77 @@ fn abort_spares_the_transaction_after_the_one_that_it_showed() {
         first.send(record("orders", 0, "first")).await.unwrap();
         first.flush().await;
         let preview = browser.preview("transactions", "transaction-abort", &[]);
+        let admin = Admin::new(cluster(&broker).await);
+        let started_ms = admin.transaction("shop").await.unwrap().started_ms.unwrap();
         first.commit().await.unwrap();
         let second = producer.begin().await.unwrap();
         second.send(record("orders", 0, "second")).await.unwrap();
         second.flush().await;
         browser.conflicts(&preview, "the transaction has ended");
+        let late = admin.abort_transaction_started_at("shop", started_ms).await;
+        assert_eq!(late.unwrap_err().code(), Some(ErrorCode::INVALID_TXN_STATE));
         second.commit().await.unwrap();
 
         let _open = open_transaction(&broker, "shop", "orders").await;
         browser.double_click(&browser.preview("transactions", "transaction-abort", &[]));
     });
     eventually(|| cli.run("consume orders --exit") == "first\nsecond\n");
+}
+
+#[test]
+fn purge_drops_the_jobs_of_its_preview_and_no_later_ones() {
+    let (_broker, browser, cli) = start();
+    cli.run("queue create mail --partitions 2");
+    cli.produce("mail", 0..4);
+    cli.run("queue send mail early --delay 1h");
+    let preview = browser.preview("queue?id=mail", "queue-purge", &[]);
+    cli.run("queue alter mail --partitions 3");
+    cli.produce("mail", 4..13);
+    cli.run("queue send mail late --delay 1h");
+    let purged = browser.double_click(preview.has(&["drops 4 jobs and 1 delayed job of"]));
+    purged.has(&["dropped 4 jobs and 1 delayed jobs"]);
+    assert!(cli.run("queue purge mail").contains("dropped 9 jobs and 1 delayed jobs"));
+
+    cli.run("topic create plain");
+    cli.run("queue create other --topic plain");
+    let preview = browser.preview("queue?id=other", "queue-purge", &[]);
+    cli.run("topic delete plain");
+    cli.run("topic create plain");
+    cli.produce("plain", 0..2);
+    browser.conflicts(&preview, "topics have changed");
+    assert!(cli.run("queue purge other").contains("dropped 2 jobs"));
+}
+
+#[test]
+fn deletion_spares_a_newer_topic_with_the_name_that_it_showed() {
+    let (broker, browser, cli) = start();
+    cli.run("topic create orders");
+    let preview = || browser.preview("topic-settings?name=orders", "topic-delete", &[]);
+    let stale = preview();
+    let admin = async || Admin::new(cluster(&broker).await);
+    let old_id = block_on(async { admin().await.topic("orders").await }).unwrap().id;
+    cli.run("topic delete orders");
+    cli.produce("orders", 0..3);
+    browser.conflicts(&stale, "created again");
+    let late = block_on(async { admin().await.delete_topic_with_id("orders", old_id).await });
+    assert_eq!(late.unwrap_err().code(), Some(ErrorCode::UNKNOWN_TOPIC_ID));
+    assert_eq!(cli.records("orders").len(), 3);
+    browser.double_click(&preview()).has(&["No topics"]);
+}
+
+#[test]
+fn drain_fails_if_the_broker_has_got_replicas_that_its_preview_lacked() {
+    let (broker, browser, cli) = start();
+    let _second = join(&broker);
+    let drain = "broker-operate?operation=drain&amp;broker=2";
+    let stale = browser.preview("brokers", drain, &[]);
+    cli.run("topic create orders");
+    cli.run("topic reassign orders --to 2 --wait=60");
+    browser.conflicts(stale.has(&["reassigns 0 partitions"]), "further replicas");
+    assert_eq!(synod(&broker, &["cluster", "brokers"])[1]["drained"], false);
+    let preview = browser.preview("brokers", drain, &[]);
+    browser.double_click(preview.has(&["reassigns 1 partition,"]));
+    eventually(|| synod(&broker, &["cluster", "brokers"])[1]["replicas"] == 0);
 }
 
 #[test]

@@ -38,6 +38,8 @@ fn parameters(deleted_id: &Value) -> BTreeMap<&'static str, Value> {
         ("cancel_job", json!({"queue": queue, "partition": 0, "offset": 0})),
         ("run_job", json!({"queue": queue, "partition": 0, "offset": 0})),
         ("purge_queue", json!({"queue": queue})),
+        ("plan_purge", json!({"queue": queue})),
+        ("apply_purge", json!({"queue": queue, "ends": {}})),
         ("schema_request", json!({"method": "GET", "target": "/config/jobs-value", "body": ""})),
         ("list_connections", json!({"first": 0})),
     ])

@@ -38,6 +38,7 @@ pub use commands::apply::ApplyCommand;
 pub use commands::backup::BackupCommand;
 pub use commands::cluster::ClusterCommand;
 pub use commands::cluster::config::OtherSettings;
+pub use commands::cluster::plan::OperationPlan;
 pub use commands::consume::{ConsumeArgs, GroupProtocol, Isolation};
 pub use commands::diagnostics::{Diagnostic, DiagnosticsArgs};
 pub use commands::doctor::args::DoctorArgs;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use synod_wire::ErrorCode;
 use synod_wire::deleted_topics::DeletedTopicsCommand as Command;
+use synod_wire::{ErrorCode, Uuid};
 use tokio::time::timeout;
 
 use super::mirrors::request;
@@ -76,6 +76,14 @@ impl Admin {
     /// # Errors
     /// As [`Admin::delete_topic`] and [`Admin::purge_topic`].
     pub async fn delete_and_purge_topic(&self, name: &str) -> Result<(), Error> {
+        self.delete_and_purge_topic_with_id(name, Uuid::default()).await
+    }
+
+    /// As [`Admin::delete_and_purge_topic`], with the id of [`Admin::delete_topic_with_id`].
+    ///
+    /// # Errors
+    /// As those two.
+    pub async fn delete_and_purge_topic_with_id(&self, name: &str, id: Uuid) -> Result<(), Error> {
         let earlier = match self.deleted_topics_named(name).await {
             // Kafka and older releases keep no deleted topics.
             Err(
@@ -84,10 +92,10 @@ impl Admin {
                     code: ErrorCode::INVALID_REQUEST | ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
                     ..
                 },
-            ) => return self.delete_topic(name).await,
+            ) => return self.delete_topic_with_id(name, id).await,
             listed => listed?,
         };
-        self.delete_topic(name).await?;
+        self.delete_topic_with_id(name, id).await?;
         for topic in self.deleted_topics_named(name).await? {
             if earlier.iter().all(|it| it.id != topic.id) {
                 self.purge_topic(&topic).await?;

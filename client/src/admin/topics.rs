@@ -216,12 +216,21 @@ impl Admin {
     /// # Errors
     /// [`Error::Broker`], for example `UNKNOWN_TOPIC_OR_PARTITION`.
     pub async fn delete_topic(&self, name: &str) -> Result<(), Error> {
+        self.delete_topic_with_id(name, Uuid::default()).await
+    }
+
+    /// As [`Admin::delete_topic`], but never a newer topic that has taken the name. With a zero
+    /// [id](Topic::id), which brokers without topic ids report, the name decides.
+    ///
+    /// # Errors
+    /// [`Error::Broker`], for example `UNKNOWN_TOPIC_ID`.
+    pub async fn delete_topic_with_id(&self, name: &str, id: Uuid) -> Result<(), Error> {
         let version = self.cluster.controller().await?.version::<DeleteTopicsRequest>()?;
         let mut request =
             DeleteTopicsRequest { timeout_ms: self.timeout_ms(), ..DeleteTopicsRequest::default() };
         if version >= DELETE_BY_STATE_VERSION {
-            let name = Some(Str::from(name));
-            request.topics = vec![DeleteTopicState { name, ..DeleteTopicState::default() }];
+            let name = id.is_zero().then(|| Str::from(name));
+            request.topics = vec![DeleteTopicState { name, topic_id: id }];
         } else {
             request.topic_names = vec![Str::from(name)];
         }

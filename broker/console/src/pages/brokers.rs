@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use maud::{Markup, html};
 use synod_cli::findings::RoundTrips;
-use synod_cli::reports::{ListedBroker, OperationReport};
-use synod_cli::{CommandLine, Effect};
+use synod_cli::reports::ListedBroker;
+use synod_cli::{CommandLine, CommandOutput, OperationPlan};
 use synod_client::admin::RegisteredBroker;
 
 use super::view::{View, count, ids_cell, optional_cell, signed};
@@ -107,49 +107,38 @@ pub(super) fn buttons(request: &Request, broker: &ListedBroker) -> Markup {
 
 pub(crate) async fn operate(request: Request) -> Result<Response, Problem> {
     let form = request.params();
-    let on_broker = |name| form.required("broker").map(|id| CommandLine::new(name).arg(id));
-    let (title, line, consequence) = match form.required("operation")? {
-        "rebalance" => (
-            "Rebalance the cluster",
-            CommandLine::new("cluster rebalance"),
-            "Replicas are copied between brokers, which uses network and disk bandwidth.",
-        ),
-        "drain" => (
-            "Drain broker",
-            on_broker("cluster drain")?,
-            "All replicas of the broker are copied to other brokers, and then deleted from it.",
-        ),
-        "maintenance" => (
-            "Begin maintenance of broker",
-            on_broker("cluster maintenance")?,
-            "The broker hands over its leaderships. Its replicas are not replaced while it is down.",
-        ),
-        "decommission" => (
-            "Decommission broker",
-            on_broker("cluster decommission")?,
-            "The broker is removed from the cluster permanently.",
-        ),
-        "undrain" => ("Undrain broker", on_broker("cluster undrain")?, ""),
+    let on_broker = |title, name| {
+        let id = form.required("broker")?;
+        Ok::<_, Problem>(Action::new(format!("{title} {id}"), CommandLine::new(name).arg(id)))
+    };
+    let action = match form.required("operation")? {
+        "rebalance" => Action::new("Rebalance the cluster", CommandLine::new("cluster rebalance"))
+            .show_plan(preview)
+            .continuing(),
+        "drain" => on_broker("Drain broker", "cluster drain")?.show_plan(preview).continuing(),
+        "decommission" => {
+            on_broker("Decommission broker", "cluster decommission")?.show_plan(preview)
+        }
+        "undrain" => on_broker("Undrain broker", "cluster undrain")?,
+        "maintenance" => on_broker("Begin maintenance of broker", "cluster maintenance")?
+            .destructive(
+                "The broker hands over its leaderships. Its replicas are not replaced while it is \
+                 down.",
+            )
+            .continuing(),
         "end-maintenance" => {
-            ("End maintenance of broker", on_broker("cluster maintenance")?.flag("end"), "")
+            let mut action = on_broker("End maintenance of broker", "cluster maintenance")?;
+            action.command = action.command.flag("end");
+            action
         }
         other => return Err(Problem::bad_request(format!("there is no operation '{other}'"))),
     };
-    let title = form.get("broker").map_or(title.into(), |id| format!("{title} {id}"));
-    let mut action = Action::new(title, line.clone());
-    if line.effect() == Effect::Destructive {
-        let plan = View::<OperationReport>::dry_run(&request, &line).await?;
-        action = action.destructive(consequence).preview(preview(&request, &plan));
-        // Only a decommission waits for the replicas and the leaderships to move.
-        if line.name() != "cluster decommission" {
-            action = action.continuing();
-        }
-    }
     action.run(&request, link("brokers", &[])).await
 }
 
-fn preview(request: &Request, view: &View<OperationReport>) -> Markup {
-    let plan = &view.report.outlook;
+fn preview(request: &Request, output: &CommandOutput) -> Markup {
+    let Some(plan) = output.report::<OperationPlan>() else { return html! {} };
+    let plan = &plan.outlook;
     let rows = plan.moves.iter().take(PREVIEW_ROWS).map(|it| {
         vec![
             Cell::text(format!("{}-{}", it.topic, it.partition)),
@@ -162,12 +151,14 @@ fn preview(request: &Request, view: &View<OperationReport>) -> Markup {
     let shown = rows.len();
     let columns = ["Partition", "From brokers", "To brokers", "#Size", "Blocked by"];
     html! {
-        (view.warnings())
         (ui::stats(&[
             ("Partitions to reassign", count(signed(plan.move_count))),
             ("Data to copy", html! { (format::bytes(signed(plan.bytes).unwrap_or(0))) }),
-            ("Leaderships to move", count(signed(plan.leaderships))),
+            ("Blocked", count(signed(plan.stuck_count))),
         ]))
-        @if shown > 0 { (Table::new(request, &columns).page(rows.collect(), shown)) }
+        @if shown > 0 {
+            (Table::new(request, &columns).page(rows.collect(), shown))
+            p .muted { "The controller may choose other targets when sizes change." }
+        }
     }
 }

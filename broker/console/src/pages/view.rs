@@ -35,11 +35,6 @@ impl<T: Send + Sync + 'static> View<T> {
         Ok(Self { report: report_of(&output)?, line, warnings: output.warnings })
     }
 
-    /// What a command would do.
-    pub(super) async fn dry_run(request: &Request, line: &CommandLine) -> Result<Self, Problem> {
-        Self::load(request, line.clone().flag("dry-run")).await
-    }
-
     pub(super) fn warnings(&self) -> Markup {
         warnings(&self.warnings)
     }

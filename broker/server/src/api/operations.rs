@@ -183,6 +183,8 @@ static OPERATIONS: &[Operation] = operations! {
         "cancel_job": Resources, Changes, Audit::Outcome;
         "finish_jobs": Resources, Changes, Audit::Outcome;
         "purge_queue": Resources, Changes, Audit::Outcome;
+        "plan_purge": Resources, Reads, Audit::None;
+        "apply_purge": Resources, Changes, Audit::Outcome;
     }
     registry::handle { "schema_request": Resources, Changes, Audit::Outcome; }
 };

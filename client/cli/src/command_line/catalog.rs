@@ -63,14 +63,19 @@ const COMMANDS: [(Effect, &str); 3] = [
 ];
 
 /// The commands whose question names what they will do. Most have a [plan](crate::terminal::plan).
-pub(super) const PLANNED: [&str; 10] = [
+pub(super) const PLANNED: [&str; 15] = [
     "mirror failover",
     "backup cancel",
+    "cluster decommission",
+    "cluster drain",
+    "cluster rebalance",
     "group reset",
     "queue discard",
+    "queue purge",
     "queue redrive",
     "queue reset",
     "schema delete",
+    "topic delete",
     "topic reassign",
     "topic trim",
     "transaction abort",

@@ -3,6 +3,7 @@
 
 #![allow(missing_docs, reason = "internal types: what names and types say is not repeated")]
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Range;
 use std::pin::Pin;
@@ -211,6 +212,10 @@ pub type JobsOf = Arc<dyn Fn(Option<&str>, &[String], IpAddr) -> Box<dyn Jobs> +
 pub enum Command {
     /// Drops all jobs, and responds with [`Purged`].
     PurgeQueue { queue: Queue },
+    /// Responds with the [`PurgePlan`] for the present jobs.
+    PlanPurge { queue: Queue },
+    /// Drops the jobs of a plan and no later ones, and responds with [`Purged`].
+    ApplyPurge { queue: Queue, ends: TopicEnds },
     /// Responds with the ranges of offsets that are not finished.
     ListUnfinished { queue: Queue, partition: u32 },
     /// Responds with a [`JobProgress`] for each offset.
@@ -300,6 +305,17 @@ pub struct Schedule {
 pub struct Purged {
     pub jobs: u64,
     pub delayed: u64,
+}
+
+/// The end offset of each partition, by the id of its topic.
+pub type TopicEnds = BTreeMap<String, Vec<u64>>;
+
+/// What a purge would drop.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct PurgePlan {
+    pub counts: Purged,
+    /// Of the queue's topic, and of that with its delayed jobs.
+    pub ends: TopicEnds,
 }
 
 /// An operation of OperateCluster. The response lists the [`AccessKey`]s that it concerns.

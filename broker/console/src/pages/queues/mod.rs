@@ -297,7 +297,6 @@ pub(crate) async fn delete(request: Request) -> Result<Response, Problem> {
 
 pub(crate) async fn purge(request: Request) -> Result<Response, Problem> {
     let id = request.params().required("id")?;
-    let action = Action::new("Purge queue", CommandLine::new("queue purge").arg(id))
-        .destructive("All waiting, running and delayed jobs are dropped. Dead letters are kept.");
+    let action = Action::new("Purge queue", CommandLine::new("queue purge").arg(id));
     action.run(&request, link("queue", &[("id", id)])).await
 }

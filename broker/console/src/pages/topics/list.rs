@@ -106,10 +106,14 @@ pub(crate) async fn create(request: Request) -> Result<Response, Problem> {
 pub(crate) async fn delete(request: Request) -> Result<Response, Problem> {
     let name = request.params().required("name")?;
     Action::new("Delete topic", CommandLine::new("topic delete").arg(name))
-        .destructive(format!(
-            "The topic {name} and all its records are deleted. It can be restored only while it \
-             is listed under Deleted topics: by default for a day, unless a disk runs low."
-        ))
+        .show_plan(|_, _| {
+            html! {
+                p {
+                    "It can be restored only while it is listed under Deleted topics: by default \
+                     for a day, unless a disk runs low."
+                }
+            }
+        })
         .run(&request, "topics".into())
         .await
 }

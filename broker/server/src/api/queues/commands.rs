@@ -1,15 +1,13 @@
 //! The queue operations of OperateCluster.
 
-use futures_util::future::try_join_all;
 use serde_json::{Value, json};
 use synod_log::key::PartitionKey;
 use synod_queues::queues::{Ack, Change, Update};
-use synod_replica::calls::Trim;
-use synod_wire::jobs::{Command, JobError, Purged, Queue};
+use synod_wire::jobs::{Command, JobError, Queue};
 use synod_wire::{ErrorCode, RequestHeader};
 
 use super::target::{CONSUME, DISCARD, INSPECT, PEEK, check_version, open, partitions};
-use super::{expiry, leader, scheduled};
+use super::{expiry, leader, purge, scheduled};
 use crate::api::deletion_log::Requester;
 use crate::api::operations::{Request, Response};
 use crate::broker::Broker;
@@ -33,7 +31,13 @@ async fn run(
 ) -> Result<Value, JobError> {
     let broker = context.broker();
     match command {
-        Command::PurgeQueue { queue } => Ok(json!(purge(context, header, &queue).await?)),
+        Command::PurgeQueue { queue } => {
+            Ok(json!(purge::run(context, header, &queue, None).await?))
+        }
+        Command::PlanPurge { queue } => Ok(json!(purge::plan(context, &queue).await?)),
+        Command::ApplyPurge { queue, ends } => {
+            Ok(json!(purge::run(context, header, &queue, Some(&ends)).await?))
+        }
         Command::FindScheduled { topic, id } => {
             Ok(json!(scheduled::find(context, &topic, id.into()).await?))
         }
@@ -109,42 +113,4 @@ fn partition_of(
 ) -> Result<PartitionKey, JobError> {
     let key = partitions(&*open(context, queue, rights)?).nth(index as usize);
     key.ok_or_else(|| JobError::Invalid(format!("topic {} has no partition {index}", queue.topic)))
-}
-
-/// Finishes all records for this group alone, and deletes the topic's delayed jobs unless they are
-/// also those of another queue.
-pub(crate) async fn purge(
-    context: &Context,
-    header: &RequestHeader,
-    queue: &Queue,
-) -> Result<Purged, JobError> {
-    let topic = open(context, queue, DISCARD)?;
-    let broker = context.broker();
-    let image = context.image();
-    let is_shared = image.queues_reading(&queue.topic).any(|reader| reader.name != queue.group);
-    let delay_topic = image.delay_topic(&queue.topic).filter(|_| !is_shared).cloned();
-    let mut topics = delay_topic.iter().chain([&topic]);
-    if let Some(protected) = topics.find(|topic| topic.has_record_protection()) {
-        let name = &protected.name;
-        return Err(JobError::Invalid(format!(
-            "the records of topic {name} are protected; first run `synod topic alter {name} \
-             --unset record.protection`"
-        )));
-    }
-    let logged =
-        Requester(context, header).begin("queue purge", &queue.group).of(queue.topic.clone());
-    let mut purged = Purged::default();
-    // These go first, or one could become due between the two steps.
-    for key in delay_topic.iter().flat_map(|delays| partitions(delays)) {
-        purged.delayed += leader::pending(broker, key, None).await?;
-        let end = leader::offsets(broker, key).await?.end;
-        leader::repeat(broker, key, || Trim(end), leader::ready).await?;
-    }
-    let finish = async |key| {
-        let end = leader::offsets(broker, key).await?.end;
-        update(broker, queue, key, Change::Finish(0..end)).await
-    };
-    purged.jobs = try_join_all(partitions(&topic).map(finish)).await?.iter().sum();
-    logged.finish(ErrorCode::NONE);
-    Ok(purged)
 }

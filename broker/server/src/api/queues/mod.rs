@@ -21,6 +21,7 @@ mod maintenance;
 pub(crate) mod ordering;
 mod permissions;
 mod progress;
+mod purge;
 mod reports;
 mod scheduled;
 pub(crate) mod target;

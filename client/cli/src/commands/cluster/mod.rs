@@ -4,6 +4,7 @@ pub(crate) mod config;
 pub(crate) mod connections;
 pub(crate) mod health;
 pub(crate) mod operate;
+pub(crate) mod plan;
 pub(crate) mod quorum;
 pub(crate) mod recover;
 
@@ -78,8 +79,8 @@ pub(crate) async fn run(command: ClusterCommand) -> Result<(), Failure> {
         ClusterCommand::Moves(args) => reassignments::list(args).await,
         ClusterCommand::Drain(args) => on_broker(args, Operation::Drain).await,
         ClusterCommand::Undrain(args) => on_broker(args, Operation::Undrain).await,
-        ClusterCommand::Replace(args) => release(args, Operation::Replace).await,
-        ClusterCommand::Remove(args) => release(args, Operation::Remove).await,
+        ClusterCommand::Replace(args) => replace(args).await,
+        ClusterCommand::Remove(args) => operate::decommission(args).await,
         ClusterCommand::Maintenance(args) if args.end => {
             on_broker(args.of, Operation::EndMaintenance).await
         }
@@ -100,15 +101,11 @@ pub(crate) async fn run(command: ClusterCommand) -> Result<(), Failure> {
     }
 }
 
-/// Runs an operation that excludes a broker's data directory forever.
-async fn release(
-    Confirmable { yes, args }: Confirmable<BrokerArgs>,
-    operation: fn(i32) -> Operation,
-) -> Result<(), Failure> {
+async fn replace(Confirmable { yes, args }: Confirmable<BrokerArgs>) -> Result<(), Failure> {
     let consequence =
         format!("The current data directory of broker {} can never be used again.", args.broker);
     prompt::confirm_on_terminal(yes || args.how.dry_run, &consequence)?;
-    on_broker(args, operation).await
+    on_broker(args, Operation::Replace).await
 }
 
 #[derive(Serialize)]

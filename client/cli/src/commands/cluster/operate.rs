@@ -10,6 +10,7 @@ use clap::Args;
 use synod_client::admin::{Admin, ClusterOperation as Operation, Outlook, ReplicaFault};
 use synod_wire::ErrorCode;
 
+use super::plan;
 use crate::access::admin_args::AdminArgs;
 use crate::access::connect::parse_timeout;
 use crate::inspection::deadline::Deadline;
@@ -17,6 +18,7 @@ use crate::reassignment::copying::{self, ids};
 use crate::reports::{BrokerReplicas, OperationReport};
 use crate::terminal::amounts::bytes;
 use crate::terminal::output::{Failure, print, print_table, shown};
+use crate::terminal::prompt::Confirmable;
 
 /// How long `remove` waits unless it is told.
 const DAY: Duration = Duration::from_secs(86_400);
@@ -103,10 +105,12 @@ pub(crate) async fn run(
     operation: Operation,
 ) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
+    if matches!(operation, Operation::Drain(_) | Operation::Rebalance) && !args.dry_run {
+        // These lose nothing, so a terminal does not ask.
+        plan::confirm(&admin, &operation, true).await?;
+    }
     let result = match operation {
-        Operation::Drain(id) | Operation::Remove(id) => {
-            return drain(&admin, &args, id, &operation).await;
-        }
+        Operation::Drain(id) => return drain(&admin, &args, id, &operation).await,
         Operation::Replace(id) => {
             check_copies(&admin, id).await?;
             retry_if_rejected(&admin, &operation, args.dry_run, FAILURE_DETECTION).await
@@ -128,6 +132,16 @@ pub(crate) async fn run(
     }
     let report = OperationReport::of(&admin, args.dry_run, broker, 0, outlook).await?;
     args.admin.report(report, |report| tell(&operation, report))
+}
+
+pub(super) async fn decommission(
+    Confirmable { yes, args: BrokerArgs { broker, how } }: Confirmable<BrokerArgs>,
+) -> Result<(), Failure> {
+    let (admin, operation) = (how.admin.admin().await?, Operation::Remove(broker));
+    if !how.dry_run {
+        plan::confirm(&admin, &operation, yes).await?;
+    }
+    drain(&admin, &how, broker, &operation).await
 }
 
 /// Drains a broker, and removes it if that is the operation. If the cluster cannot complete that,

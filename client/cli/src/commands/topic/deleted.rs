@@ -1,4 +1,4 @@
-//! `synod topic undelete`, `topic purge`, `topic delete --purge` and `topic list --deleted`.
+//! `synod topic undelete`, `topic purge` and `topic list --deleted`.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -72,23 +72,12 @@ pub(crate) async fn purge(args: PurgeArgs) -> Result<(), Failure> {
     .await
 }
 
-/// Deletes a topic. `purge` erases it too, but no topic that had its name before.
-pub(crate) async fn delete(admin: &Admin, name: &str, purge: bool) -> Result<Outcome, Error> {
-    if !purge {
-        return admin.delete_topic(name).await.map(|()| Outcome::Deleted);
-    }
-    let outcome = admin.delete_and_purge_topic(name).await;
-    let code = outcome.as_ref().err().and_then(Error::code);
-    if code == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) && find(admin, name, None).await.is_ok()
-    {
-        let message = "it is already deleted; erase it with `synod topic purge`";
-        return Err(rejected(ErrorCode::INVALID_REQUEST, name, message));
-    }
-    outcome.map(|()| Outcome::Purged)
-}
-
 /// The deleted topics of a name, or the one of them with this id. There is at least one.
-async fn find(admin: &Admin, name: &str, id: Option<&str>) -> Result<Vec<DeletedTopic>, Error> {
+pub(super) async fn find(
+    admin: &Admin,
+    name: &str,
+    id: Option<&str>,
+) -> Result<Vec<DeletedTopic>, Error> {
     let mut topics = admin.deleted_topics_named(name).await?;
     topics.retain(|it| id.is_none_or(|id| it.id == id));
     if topics.is_empty() {
@@ -99,6 +88,6 @@ async fn find(admin: &Admin, name: &str, id: Option<&str>) -> Result<Vec<Deleted
     Ok(topics)
 }
 
-fn rejected(code: ErrorCode, name: &str, message: &str) -> Error {
+pub(super) fn rejected(code: ErrorCode, name: &str, message: &str) -> Error {
     Error::Broker { code, context: format!("topic {name}").into(), message: message.into() }
 }

@@ -3,6 +3,7 @@
 pub(crate) mod alter;
 pub(crate) mod apply;
 pub(crate) mod args;
+mod delete;
 pub(crate) mod deleted;
 pub(crate) mod scheduled;
 mod trim;
@@ -11,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use args::{AddPartitionsArgs, CreateArgs, DeleteArgs, DescribeArgs, ListArgs, TopicCommand};
+use args::{AddPartitionsArgs, CreateArgs, DescribeArgs, ListArgs, TopicCommand};
 use serde::Serialize;
 use synod_client::Error;
 use synod_client::admin::{Admin, ConfigEntry, ConfigResource, ConfigSource, NewTopic};
@@ -40,7 +41,7 @@ pub(crate) async fn run(command: TopicCommand) -> Result<(), Failure> {
         TopicCommand::Alter(args) => alter::run(args).await,
         TopicCommand::AddPartitions(args) => add_partitions(args).await,
         TopicCommand::Move(args) => reassignments::change(args).await,
-        TopicCommand::Delete(args) => delete(args).await,
+        TopicCommand::Delete(args) => delete::run(args).await,
         TopicCommand::Undelete(args) => deleted::undelete(args).await,
         TopicCommand::Purge(args) => deleted::purge(args).await,
         TopicCommand::Trim(args) => trim::run(args).await,
@@ -79,38 +80,6 @@ async fn create(args: CreateArgs) -> Result<(), Failure> {
                     Ok(Outcome::Exists)
                 }
                 Err(error) => Err(error),
-            }
-        }
-    })
-    .await
-}
-
-async fn delete(args: DeleteArgs) -> Result<(), Failure> {
-    let patterns = args.regex.then(|| Patterns::new(&args.topics)).transpose()?;
-    let verb = if args.purge { "Permanently delete" } else { "Delete" };
-    let question = format!("{verb} {} and all records?", args.topics.join(", "));
-    prompt::confirm_if_possible(args.yes || args.regex, &question)?;
-    let admin = args.admin.admin().await?;
-    let names = match patterns {
-        Some(patterns) if args.if_exists => patterns.matches(admin.cluster()).await?,
-        Some(patterns) => patterns.some_matches(admin.cluster()).await?,
-        None => args.topics,
-    };
-    if args.regex && !args.yes && !names.is_empty() {
-        topic_names::confirm("delete", &names)?;
-    }
-    for_each(args.admin.json, "topic", &names, |name| {
-        let admin = &admin;
-        async move {
-            match deleted::delete(admin, &name, args.purge).await {
-                Ok(outcome) => Ok(outcome),
-                Err(error)
-                    if args.if_exists
-                        && error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) =>
-                {
-                    Ok(Outcome::Missing)
-                }
-                Err(error) => suggesting(admin.cluster(), &name, Err(error)).await,
             }
         }
     })

@@ -14,7 +14,7 @@ use synod_wire::queues::QueueChange;
 
 use super::session::Session;
 use crate::api::queues::deletion::{self, Deleter};
-use crate::api::queues::{commands, definitions, expiry, leader, target};
+use crate::api::queues::{definitions, expiry, leader, purge, target};
 use crate::broker::Broker;
 use crate::clock::unix_time_ms;
 
@@ -138,12 +138,8 @@ impl Session {
     pub fn purge<'a>(&'a self, queue: &'a Queue) -> JobFuture<'a, Purged> {
         Box::pin(async move {
             let topic = self.open(queue, target::DISCARD).await?.name.to_string();
-            commands::purge(
-                &self.context,
-                &self.header,
-                &Queue { group: queue.group.clone(), topic },
-            )
-            .await
+            let queue = Queue { group: queue.group.clone(), topic };
+            purge::run(&self.context, &self.header, &queue, None).await
         })
     }
 
