@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 use std::{env, fs};
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::interop::install;
 use crate::support::cluster::start_three;
@@ -45,7 +45,12 @@ fn users_log_in_at_an_oidc_provider_and_get_the_rights_of_their_groups() {
     run("sso.mjs", json!({"directory": directory.path()}));
 }
 
-fn run(script: &str, mut setup: serde_json::Value) {
+fn run(name: &str, setup: Value) {
+    let output = script(name, setup).output().expect("node runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
+pub(super) fn script(name: &str, mut setup: Value) -> Command {
     let path = env::var_os("PATH").unwrap_or_default();
     let chromium = env::split_paths(&path).map(|it| it.join("chromium")).find(|it| it.is_file());
     let chromium = chromium.expect("chromium is missing: install it (Debian: chromium)");
@@ -53,7 +58,6 @@ fn run(script: &str, mut setup: serde_json::Value) {
     let modules = install::npm("playwright", &source).join("node_modules");
     (setup["synod"], setup["chromium"]) = (json!(env!("CARGO_BIN_EXE_synod")), json!(chromium));
     let mut node = Command::new("node");
-    node.arg(source.join(script)).arg(setup.to_string()).env("NODE_PATH", modules);
-    let output = node.output().expect("node runs");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    node.arg(source.join(name)).arg(setup.to_string()).env("NODE_PATH", modules);
+    node
 }

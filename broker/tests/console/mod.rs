@@ -10,6 +10,7 @@ pub(crate) mod http;
 mod jobs;
 mod operations;
 pub(crate) mod pages;
+mod previews;
 mod provider;
 mod records;
 mod scene;
