@@ -3,12 +3,7 @@
 
 use std::fs::File;
 
-use kafka_protocol::messages::incremental_alter_configs_request::{
-    AlterConfigsResource, AlterableConfig,
-};
-use kafka_protocol::messages::{
-    ConsumerGroupDescribeRequest, GroupId, IncrementalAlterConfigsRequest,
-};
+use kafka_protocol::messages::{ConsumerGroupDescribeRequest, GroupId};
 use synod_client::consumer::Assignor;
 
 use crate::interop::client::{self, Client};
@@ -18,8 +13,6 @@ use crate::interop::members::{Job, Library, Member};
 use crate::support::process::{RUN_TIMEOUT, run};
 use crate::support::wire::{Connection, text};
 
-const BROKER_RESOURCE: i8 = 4;
-
 /// The ids, epochs and protocols of the members if the group is a stable consumer group, else none.
 fn stable_members(scene: &Scene) -> Vec<(String, i32, i8)> {
     let request = ConsumerGroupDescribeRequest::default();
@@ -28,17 +21,6 @@ fn stable_members(scene: &Scene) -> Vec<(String, i32, i8)> {
     let groups = brokers.iter().flat_map(|it| Connection::open(it).call(1, &request).groups);
     let members = groups.filter(|it| &*it.group_state == "Stable").flat_map(|it| it.members);
     members.map(|it| (it.member_id.to_string(), it.member_epoch, it.member_type)).collect()
-}
-
-fn shorten_heartbeats(scene: &Scene) {
-    let config = AlterableConfig::default()
-        .with_name(text("group.consumer.heartbeat.interval.ms"))
-        .with_value(Some(text("300")));
-    let resource = AlterConfigsResource::default().with_resource_type(BROKER_RESOURCE);
-    let resources = vec![resource.with_configs(vec![config])];
-    let request = IncrementalAlterConfigsRequest::default().with_resources(resources);
-    let response = Connection::open(&scene.world.brokers.bootstrap()[0]).call(1, &request);
-    assert_eq!(response.responses[0].error_code, 0, "{response:?}");
 }
 
 fn described_by_kafkas_tool(scene: &Scene) -> String {
@@ -51,20 +33,27 @@ fn described_by_kafkas_tool(scene: &Scene) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
+/// The heartbeat interval stays at its default, because librdkafka takes it as a timeout. With a
+/// short one it reconnects after a slow response, and its deferred commits delay the next response.
 #[test]
 #[ignore = "interop"]
 fn group_migrates_both_ways_and_keeps_its_members_when_the_coordinator_is_killed() {
     let classic = [Library::Own, Library::Other(Client::Confluent)];
+    let modern = [Client::Java, Client::Confluent, Client::FranzGo];
+    modern.into_iter().for_each(Client::install);
     let mut scene = Scene::start_after("500ms", "migrated", Assignor::CooperativeSticky, &classic);
-    shorten_heartbeats(&scene);
     let load = scene.load();
     scene.until_stable();
     scene.until_all_move("classic members commit");
 
     let job = Job { stop: scene.job.stop.with_extension("new"), ..scene.job.clone() };
-    for client in [Client::Java, Client::Confluent, Client::FranzGo] {
+    for client in modern {
         scene.members.push(Member::start(Library::ConsumerProtocol(client), &job, &scene.world));
     }
+    scene.until("the new members have joined", |scene| {
+        let group = scene.world.runtime.block_on(scene.world.admin.group(&scene.job.group));
+        group.is_ok_and(|group| group.members.len() == 5)
+    });
     let mut members = Vec::new();
     scene.until("five members are stable", |scene| {
         members = stable_members(scene);

@@ -23,10 +23,11 @@ use crate::support::wire::{Connection, text};
 
 const PARTITIONS: i32 = 6;
 
-/// Time from one record to the next.
-const PACE: Duration = Duration::from_millis(3);
+/// Time from one record to the next. Each partition gets several between two commits. Four tests
+/// run at once, so more records would leave a starting JVM no CPU time on two cores.
+const PACE: Duration = Duration::from_millis(20);
 
-/// The pause between two looks.
+/// The pause between two looks. It grows during a long wait, when members may lack CPU time.
 const LOOK_PAUSE: Duration = Duration::from_millis(20);
 
 /// What a group committed, by partition.
@@ -156,7 +157,7 @@ impl Scene {
                 self.members.remove(index).join();
                 panic!("{what}: member {index} has ended");
             }
-            thread::sleep(LOOK_PAUSE);
+            thread::sleep(LOOK_PAUSE.max(started.elapsed() / 10));
         }
         started.elapsed()
     }

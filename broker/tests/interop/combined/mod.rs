@@ -58,7 +58,8 @@ const UNDELETED: &str = "undeleted";
 const PARTITIONS: i32 = 2;
 
 /// Few internal partitions keep the reassignments short, and frequent heartbeats the rebalances.
-const BROKER_ARGS: [&str; 11] = [
+/// Consumer groups keep their interval, which librdkafka also takes as the timeout of a heartbeat.
+const BROKER_ARGS: [&str; 10] = [
     "--set=backup.interval=10s",
     "--set=backup.retention=2h",
     "--set=storage.retention_check_interval=2s",
@@ -68,7 +69,6 @@ const BROKER_ARGS: [&str; 11] = [
     "--set=groups.offsets_partitions=2",
     "--set=transactions.state_partitions=2",
     "--set=groups.initial_rebalance_delay=0ms",
-    "--set=group.consumer.heartbeat.interval.ms=500",
     "--set=group.share.heartbeat.interval.ms=500",
 ];
 
