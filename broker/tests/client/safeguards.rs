@@ -193,13 +193,18 @@ fn irreversible_commands_ask_only_where_a_user_sees_the_question() {
         script.args(["-qec", &command, "/dev/null"]).env("SYNOD_BROKERS", broker.kafka());
         process::run(script, b"n\n", Duration::from_secs(60))
     };
+    let is_asked = |line: &str| {
+        let output = declined(line);
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(text.contains("[y/N]") && text.contains("nothing was changed"), "{line}: {text}");
+        assert_eq!(output.status.code(), Some(1), "{line}");
+    };
     for line in [
         "topic trim t --offset end",
         "topic add-partitions t --num 1",
         "topic alter t --set cleanup.policy=compact",
         "topic alter q.delayed --unset schedule.target",
         "cluster config set log.cleanup.policy=compact",
-        "cluster decommission 1",
         "cluster replace 1",
         "cluster upgrade",
         "group delete g",
@@ -216,10 +221,7 @@ fn irreversible_commands_ask_only_where_a_user_sees_the_question() {
         "user delete ann",
         "access-key delete id",
     ] {
-        let output = declined(line);
-        let text = String::from_utf8_lossy(&output.stdout);
-        assert!(text.contains("[y/N]") && text.contains("nothing was changed"), "{line}: {text}");
-        assert_eq!(output.status.code(), Some(1), "{line}");
+        is_asked(line);
     }
     assert_eq!(run(&broker, "consume t --exit").lines().count(), 4);
     for line in [
@@ -232,4 +234,8 @@ fn irreversible_commands_ask_only_where_a_user_sees_the_question() {
         assert!(declined(line).status.success(), "{line}");
     }
     assert_eq!(run(&broker, "consume t --exit"), "new\n");
+
+    // The only broker cannot be decommissioned, which the plan shows before any question.
+    let _second = Broker::start_with(&["--join", broker.peer()]);
+    is_asked("cluster decommission 2");
 }
