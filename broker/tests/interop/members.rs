@@ -50,7 +50,8 @@ impl Member {
         let (client, protocol) = match library {
             Library::Own => {
                 let runtime = world.runtime.handle().clone();
-                let (job, brokers) = (job.clone(), world.brokers.bootstrap());
+                let job = job.clone();
+                let brokers = world.brokers.bootstrap();
                 return Member::Own(thread::spawn(move || runtime.block_on(own(&job, brokers))));
             }
             Library::Other(client) => (client, "classic"),

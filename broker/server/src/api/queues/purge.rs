@@ -24,7 +24,8 @@ struct Topics {
 }
 
 pub(super) async fn plan(context: &Context, queue: &Queue) -> Result<PurgePlan, JobError> {
-    let (topics, broker) = (topics(context, queue)?, context.broker());
+    let topics = topics(context, queue)?;
+    let broker = context.broker();
     let mut plan = PurgePlan::default();
     if let Some(delayed) = &topics.delayed {
         let mut ends = Vec::new();
@@ -48,7 +49,8 @@ pub(super) async fn run(
     queue: &Queue,
     planned: Option<&TopicEnds>,
 ) -> Result<Purged, JobError> {
-    let (topics, broker) = (topics(context, queue)?, context.broker());
+    let topics = topics(context, queue)?;
+    let broker = context.broker();
     let logged =
         Requester(context, header).begin("queue purge", &queue.group).of(queue.topic.clone());
     let end_of = async |key| {
@@ -103,7 +105,8 @@ mod tests {
 
     #[test]
     fn plan_covers_only_the_partitions_that_it_has_seen() {
-        let (seen, newer) = (TopicId::from_bytes([1; 16]), TopicId::from_bytes([2; 16]));
+        let seen = TopicId::from_bytes([1; 16]);
+        let newer = TopicId::from_bytes([2; 16]);
         let planned = TopicEnds::from([(seen.to_string(), vec![7, 9])]);
         for (key, end) in [
             (seen.partition(0), 7),

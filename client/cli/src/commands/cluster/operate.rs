@@ -137,7 +137,8 @@ pub(crate) async fn run(
 pub(super) async fn decommission(
     Confirmable { yes, args: BrokerArgs { broker, how } }: Confirmable<BrokerArgs>,
 ) -> Result<(), Failure> {
-    let (admin, operation) = (how.admin.admin().await?, Operation::Remove(broker));
+    let admin = how.admin.admin().await?;
+    let operation = Operation::Remove(broker);
     if !how.dry_run {
         plan::confirm(&admin, &operation, yes).await?;
     }

@@ -26,7 +26,7 @@ pub(super) async fn run(args: DeleteArgs) -> Result<(), Failure> {
         None => args.topics.clone(),
     };
     let ids = &confirm(admin, &args, &names).await?;
-    let (purge, if_exists) = (args.purge, args.if_exists);
+    let DeleteArgs { purge, if_exists, .. } = args;
     for_each(args.admin.json, "topic", &names, |name| async move {
         let id = ids.get(&name).copied().unwrap_or_default();
         match delete(admin, &name, id, purge).await {
@@ -50,7 +50,8 @@ async fn confirm(admin: &Admin, args: &DeleteArgs, names: &[String]) -> Result<I
         return prompt::confirm_if_possible(args.yes || args.regex, &question).map(|()| Ids::new());
     }
     let make = async |_: Option<&_>| {
-        let (facts, consequence) = (ids_of(admin, names).await?, question.clone());
+        let facts = ids_of(admin, names).await?;
+        let consequence = question.clone();
         Ok(Exact { facts, consequence, conflict: "a topic has been deleted or created again" })
     };
     Ok(plan::agree(args.yes, make).await?.facts)
