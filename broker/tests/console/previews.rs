@@ -14,7 +14,7 @@ use super::browser::script;
 use crate::client::block_on;
 use crate::client::transactions::record;
 use crate::mirror::Cli;
-use crate::support::cluster::start_three;
+use crate::support::cluster::{start, start_three};
 
 const LETTERS: &str = "dlq.mail -H __dlq.errors.group=mail -H __dlq.errors.topic=mail \
                        -H __dlq.errors.partition=0 -H __dlq.errors.offset=0";
@@ -164,4 +164,37 @@ fn confirmations_apply_their_previews_once_after_changes_and_a_failover() {
     });
     confirm_previews(&mut tabs, &cli);
     assert_eq!(cli.records("paid").len(), 2);
+}
+
+#[test]
+#[ignore = "interop: needs Chromium and Node.js"]
+fn confirmations_about_brokers_and_backups_fail_once_their_previews_are_outdated() {
+    let store = tempfile::tempdir().expect("a directory");
+    let url = format!("--set=object_store.url=file://{}", store.path().display());
+    let args = ["--shards=1", "--set=auto_rebalance=false", &url];
+    let (mut brokers, _directory) = start(4, &args, Duration::from_secs(60));
+    let cli = Cli(brokers.kafka(1).to_string());
+    let mut tabs = Tabs::start(brokers.http(1).expect("an HTTP port"));
+    cli.run("cluster drain 4 --wait=60");
+    tabs.preview("brokers", &["Decommission"], &[], "Broker 4 is then removed");
+    tabs.preview("brokers", &["Rebalance"], &[], "reassigns 0 partitions");
+
+    cli.run("topic create spread --partitions 24 --replication-factor 1");
+    cli.run("topic create single --partitions 1 --replication-factor 1");
+    cli.run("cluster undrain 4");
+    cli.run("topic reassign single --to 4 --wait=60");
+    cli.produce("single", 0..4);
+    tabs.confirm("Rebalance", "has grown");
+    assert_eq!(cli.run("cluster reassignments"), "no reassignment is in progress\n");
+
+    // Without its only replica, no backup can end.
+    brokers.kill(4);
+    cli.until("cluster health", "broker 4");
+    tabs.confirm("Decommission", "further replicas");
+    cli.run("backup create first");
+    tabs.preview("backups", &["Cancel"], &[], "backup first ends without a result");
+    cli.run("backup cancel");
+    cli.run("backup create second");
+    tabs.confirm("Cancel", "that job has ended");
+    assert_eq!(cli.run("backup cancel"), "cancelled the backup second\n");
 }
