@@ -37,7 +37,7 @@ RECOVERY_SECONDS = 15
 class Trial:
     load: Case
     # The producer's settings that are not at their defaults.
-    settings: dict[str, int] = field(default_factory=dict)
+    settings: dict[str, int | str] = field(default_factory=dict)
     # The leader's region is cut off during the load. The clients are then in the nearest other one.
     has_outage: bool = False
 
@@ -46,15 +46,22 @@ class Trial:
 COUNTED = Case(12, rate=100, consumers=1, is_backlog=True)
 
 # A producer learns of a silent leader only when a request or a connection times out.
-IMPATIENT = {
+IMPATIENT: dict[str, int | str] = {
     "request.timeout.ms": 1000,
     "socket.connection.setup.timeout.ms": 500,
     "socket.connection.setup.timeout.max.ms": 500,
 }
 
+# An idempotent producer has at most five requests in flight.
+PIPELINED: dict[str, int | str] = {
+    "enable.idempotence": "false",
+    "max.in.flight.requests.per.connection": 100,
+}
+
 TRIALS = {
     "rate-20": Trial(Case(12, rate=20)),
     "rate-1000": Trial(Case(12, rate=1000)),
+    "rate-1000-pipelined": Trial(Case(12, rate=1000), PIPELINED),
     "bulk": Trial(Case(12)),
     "large-batches": Trial(Case(12), {"batch.size": 1_000_000}),
     "outage-impatient": Trial(COUNTED, IMPATIENT, has_outage=True),
