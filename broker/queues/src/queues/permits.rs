@@ -1,11 +1,16 @@
 //! The permits that a share partition needs for its deliveries while its group has limits.
 //!
 //! It asks the group coordinator only while a fetch waits and a record could be delivered, and
-//! gives back what these fetches do not use.
+//! gives back what these fetches do not use. Without a rate, the permit of a finished record may go
+//! straight to a fetch that waits: one write then holds the acknowledgement and the next lock.
 
+use synod_cluster::kafka_config::DeliveryLimits;
 use synod_groups::groups::partition_state::{Demand, Grant};
 
 use super::context::Step;
+
+/// How often a permit is reused before the coordinator may give it to another partition.
+const REUSES: u64 = 3;
 
 #[derive(Debug, Default)]
 pub(super) struct Permits {
@@ -14,6 +19,11 @@ pub(super) struct Permits {
     demand: Demand,
     /// After a denial, nothing is requested before this time.
     retry_ms: u64,
+    /// The locks and permits of the last step. No write has stored fewer since they were granted.
+    covered_count: u64,
+    /// How many more permits may be reused, and the limits under which they were requested.
+    reuse_count: u64,
+    limits: DeliveryLimits,
 }
 
 impl Permits {
@@ -44,13 +54,33 @@ impl Permits {
 
     /// `None`: the request has failed.
     pub(super) fn handle_response(&mut self, grant: Option<Grant>, now_ms: u64) {
-        *self = match grant {
-            Some(Grant { count: 0, retry_ms }) => {
-                Permits { retry_ms: now_ms + retry_ms, ..Permits::default() }
+        self.demand = Demand::default();
+        match grant {
+            Some(Grant { count: 0, retry_ms }) => self.retry_ms = now_ms + retry_ms,
+            Some(Grant { count, .. }) => {
+                self.count += count;
+                self.covered_count += count;
+                self.reuse_count = REUSES * count;
             }
-            Some(Grant { count, .. }) => Permits { count, ..Permits::default() },
-            None => Permits::default(),
-        };
+            None => {}
+        }
+    }
+
+    /// Turns the locks that have ended since the last step into permits.
+    pub(super) fn reuse(&mut self, locked_count: u64, limits: DeliveryLimits) {
+        if std::mem::replace(&mut self.limits, limits) != limits || limits.rate.is_some() {
+            self.reuse_count = 0;
+        }
+        let freed_count = self.covered_count.saturating_sub(locked_count + self.count);
+        let count = freed_count.min(self.reuse_count);
+        self.reuse_count -= count;
+        self.count += count;
+    }
+
+    /// Returns the count that a write of this step stores as in flight.
+    pub(super) fn cover(&mut self, locked_count: u64) -> u64 {
+        self.covered_count = locked_count + self.count;
+        self.covered_count
     }
 
     pub(super) fn spend(&mut self, count: u64) {

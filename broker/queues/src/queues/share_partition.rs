@@ -408,10 +408,10 @@ impl SharePartition {
     }
 }
 
-fn counts(Queue { records, permits, .. }: &Queue, archiver: &Archiver) -> StateCounts {
+fn counts(Queue { records, permits, .. }: &mut Queue, archiver: &Archiver) -> StateCounts {
     StateCounts {
         finished: records.end - records.start() - records.unfinished_count(),
-        in_flight: records.acquired.offset_count() + permits.count(),
+        in_flight: permits.cover(records.acquired.offset_count()),
         retrying: records.retrying.offset_count(),
         dead: records.dead_count,
         archiving: records.archiving.offset_count(),

@@ -69,6 +69,9 @@ impl Waiting {
             });
         } else if let Some(queue) = queue.as_deref_mut() {
             end_inherited_locks(&fetches, queue, search);
+            if !fetches.is_empty() {
+                queue.permits.reuse(queue.records.acquired.offset_count(), search.settings.limits);
+            }
             self.is_drained = false;
             fetches
                 .retain_mut(|it| store.succeeded < it.call || self.serve(it, queue, store, search));

@@ -1,5 +1,6 @@
 //! A pause, and the limits of the whole group.
 
+use synod_cluster::kafka_config::DeliveryLimits;
 use synod_cluster::reply::Reply;
 use synod_groups::groups::partition_state::{Demand, StateError};
 
@@ -77,6 +78,41 @@ fn request_for_permits_follows_the_write_that_frees_them_and_holds_up_the_next_o
     assert!(matches!(world.commands[..], [Command::Write(..), Command::TakePermits(_)]));
     (0..3).for_each(|_| world.complete_one());
     assert_eq!(waiting.poll(), Some(vec![2]));
+}
+
+/// Delivers `count` records, each to a fetch that waits while the one before is acknowledged.
+fn pass_on(world: &mut World, count: u64) {
+    assert_eq!(world.fetch("x", 1), [0]);
+    for offset in 1..count {
+        let waiting = world.wait("x", exactly(1));
+        world.ack("x", &[offset - 1], Accept);
+        assert_eq!((waiting.poll(), world.stored_in_flight()), (Some(vec![offset]), 1));
+    }
+}
+
+#[test]
+fn permit_goes_to_a_waiting_fetch_three_times_and_then_back_to_the_coordinator() {
+    let mut world = limited(1);
+    world.produce("-----");
+    pass_on(&mut world, 4);
+    let waiting = world.wait("x", exactly(1));
+    world.ack("x", &[3], Accept);
+    assert_eq!((waiting.poll(), world.stored_in_flight()), (None, 0));
+    world.pass(RETRY_MS);
+    assert_eq!(waiting.poll(), Some(vec![4]));
+}
+
+#[test]
+fn permit_is_not_reused_under_a_lower_limit_or_a_rate() {
+    for (in_flight, rate) in [(1, None), (2, Some(1))] {
+        let mut world = limited(2);
+        world.produce("---");
+        assert_eq!(world.fetch("x", 2), [0, 1]);
+        let waiting = world.wait("y", exactly(1));
+        world.partition.settings.share.limits = DeliveryLimits { in_flight: Some(in_flight), rate };
+        world.ack("x", &[0], Accept);
+        assert_eq!((waiting.poll(), world.stored_in_flight()), (None, 1));
+    }
 }
 
 #[test]
