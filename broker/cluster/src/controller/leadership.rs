@@ -61,8 +61,8 @@ impl<'a> Leadership<'a> {
         self.connectivity.is_steady(broker, replicas)
     }
 
-    /// The replica in the topic's best rack that can lead with the least to do, preferred ones
-    /// first; not `unfit`, and none that is still copying or came back just now if there is
+    /// The preferred leader, or else the replica in the topic's best rack that has the least to
+    /// do; not `unfit`, and none that is still copying or came back just now if there is
     /// another: some clients do not reach that one yet.
     pub(super) fn choose(
         &self,
@@ -82,13 +82,15 @@ impl<'a> Leadership<'a> {
     ) -> Option<BrokerId> {
         let fit = |broker: &&BrokerId| may(**broker) && self.can_lead(**broker, replicas);
         let racks = self.image.leader_racks(topic);
+        // Any other choice costs a second change of leader.
+        let preferred = self.image.preferred_among(topic, replicas);
         // Of several minima `min_by_key` takes the first: the replicas' order decides.
         replicas
             .iter()
             .filter(fit)
             .min_by_key(|it| {
                 let readiness = (self.fitness(**it), self.is_slow(**it), self.returned_at(**it));
-                (readiness, racks.rank(self.image, **it), self.load(**it))
+                (readiness, **it != preferred, racks.rank(self.image, **it), self.load(**it))
             })
             .copied()
     }

@@ -51,14 +51,20 @@ impl MetadataImage {
     /// named racks that can lead, or else the first of all.
     #[must_use]
     pub fn preferred_leader(&self, topic: TopicId, partition: &PartitionImage) -> BrokerId {
+        self.preferred_among(topic, &partition.replicas)
+    }
+
+    /// The same for a partition that is about to get these replicas.
+    #[must_use]
+    pub fn preferred_among(&self, topic: TopicId, replicas: &[BrokerId]) -> BrokerId {
         let racks = self.leader_racks(topic);
-        let ranked = partition.replicas.iter().filter_map(|broker| {
+        let ranked = replicas.iter().filter_map(|broker| {
             let position = racks.position(self, *broker)?;
             (self.is_live(*broker) && !self.is_in_maintenance(*broker))
                 .then_some((position, *broker))
         });
         let best = ranked.min_by_key(|(position, _)| *position);
-        best.map_or(partition.replicas[0], |(_, broker)| broker)
+        best.map_or(replicas[0], |(_, broker)| broker)
     }
 
     /// The topics whose preferred leaders may have changed for a reason outside the topic.

@@ -71,6 +71,16 @@ fn old_and_new_replicas_decide_together_before_the_new_ones_do_alone() {
 }
 
 #[test]
+fn leaving_leader_hands_over_to_the_preferred_one_even_if_that_leads_more() {
+    let mut net = Net::of(4).with_partition(&[1, 2, 3]);
+    let other = NewTopic { assignments: vec![(0, vec![2, 3, 4])], ..net.cluster.topic("other") };
+    net.cluster.create(vec![other]).remove(0).unwrap();
+    assert_eq!(change(&mut net, Some(&[2, 3, 4])), None);
+    advance(&mut net);
+    assert_eq!(partition(&net).leader, BrokerId(2));
+}
+
+#[test]
 fn reassignment_can_be_cancelled_until_the_new_replicas_decide_alone() {
     for steps in 0..2 {
         let mut net = Net::of(4).with_partition(&[1, 2, 3]);
