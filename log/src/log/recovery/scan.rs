@@ -385,10 +385,14 @@ impl Recovery<'_> {
             return Ok(());
         }
         if let Some(corruption) = bad {
-            tracing::warn!(
-                path = %segment.path().display(), position = rest.start, %corruption,
-                "discarding an incomplete, unacknowledged write at the end of the log"
-            );
+            // A new epoch is stored with the segment's next sync. The WAL has its batches.
+            if !matches!(corruption, Corruption::LeaderEpoch { found, expected } if found > expected)
+            {
+                tracing::warn!(
+                    path = %segment.path().display(), position = rest.start, %corruption,
+                    "discarding an incomplete, unacknowledged write at the end of the log"
+                );
+            }
             self.report.cut_size += near.end - near.start;
         }
         segment.wipe(near).map_err(io)
