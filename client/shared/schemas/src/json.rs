@@ -7,7 +7,12 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::Value;
 
 /// Deepest nesting of arrays and objects.
-const MAX_DEPTH: usize = 100;
+pub(crate) const MAX_DEPTH: usize = 100;
+
+/// A few bytes can describe billions of nulls, so the output is limited by the input's size.
+pub(crate) fn max_size(input_size: usize) -> usize {
+    input_size.saturating_mul(64).clamp(64 << 10, 16 << 20)
+}
 
 /// JSON that is being written. Commas are inserted where they belong.
 #[derive(Debug)]
@@ -18,19 +23,36 @@ pub(crate) struct Json {
 }
 
 impl Json {
-    /// A few bytes can describe billions of nulls, so the output is limited by the input's size.
     pub(crate) fn for_input_of(size: usize) -> Self {
-        let max_size = size.saturating_mul(64).clamp(64 << 10, 16 << 20);
-        Self { text: String::new(), max_size, depth: 0 }
+        Self { text: String::new(), max_size: max_size(size), depth: 0 }
     }
 
     pub(crate) fn into_text(self) -> String {
         self.text
     }
 
+    /// Where the next value will start.
+    pub(crate) fn position(&self) -> usize {
+        self.text.len() + usize::from(self.needs_comma())
+    }
+
+    pub(crate) fn since(&self, position: usize) -> &str {
+        &self.text[position..]
+    }
+
+    /// Makes the last value the only member of an object.
+    pub(crate) fn wrap(&mut self, position: usize, name: &str) {
+        self.text.insert_str(position, &format!("{{{}:", Value::from(name)));
+        self.text.push('}');
+    }
+
+    fn needs_comma(&self) -> bool {
+        !self.text.is_empty() && !self.text.ends_with(['[', '{', ':'])
+    }
+
     /// Writes a number, a boolean or null.
     pub(crate) fn literal(&mut self, value: impl Display) -> Result<(), String> {
-        if !self.text.is_empty() && !self.text.ends_with(['[', '{', ':']) {
+        if self.needs_comma() {
             self.text.push(',');
         }
         // Writing to a string cannot fail.

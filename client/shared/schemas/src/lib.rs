@@ -22,8 +22,10 @@ use std::fmt;
 pub use api::Format;
 pub use compatibility::{Incompatibility, Rule};
 pub use framing::{Guid, KEY_HEADER, SchemaKey, VALUE_HEADER, frame, split, split_with_header};
-use json::Json;
 use tree::Tree;
+
+/// The steps that one byte of a Protobuf record takes at most.
+const PROTOBUF_STEPS: usize = 10;
 
 /// A schema's text as the registry returns it. Protobuf may be a file descriptor in base64.
 #[derive(Debug, Clone)]
@@ -79,15 +81,18 @@ enum Kind {
 
 impl Schema {
     /// As [`Schema::new`], for decoding the records of any registry. A JSON Schema that cannot be
-    /// parsed accepts all JSON.
+    /// parsed or checked accepts all JSON.
     ///
     /// # Errors
     /// Why the schema is invalid.
     pub fn parse(schema_type: &str, text: &str, references: &[Source]) -> Result<Self, String> {
         let format = schema_type.parse()?;
         let parsed = match Self::new(format, text, references) {
-            Err(_) if format == Format::Json => Self::new(format, "true", &[]),
-            parsed => parsed,
+            Ok(schema) if format != Format::Json || schema.check_registrable().is_ok() => {
+                Ok(schema)
+            }
+            _ if format == Format::Json => Self::new(format, "true", &[]),
+            failed => failed,
         };
         parsed.map_err(|error| error.message)
     }
@@ -129,7 +134,15 @@ impl Schema {
         match &self.0 {
             Kind::Avro(schema) => schema.check_registrable(),
             Kind::Protobuf(schema) => schema.check_registrable(),
-            Kind::Json(_) => Ok(()),
+            Kind::Json(schema) => schema.patterns_size().map(drop),
+        }
+    }
+
+    /// The most bytes that its compiled patterns take once it checks records.
+    pub fn patterns_size(&self) -> usize {
+        match &self.0 {
+            Kind::Json(schema) => schema.patterns_size().unwrap_or(0),
+            Kind::Avro(_) | Kind::Protobuf(_) => 0,
         }
     }
 
@@ -180,12 +193,28 @@ impl Schema {
     /// # Errors
     /// The path of the first value that does not fit, and the reason.
     pub fn check(&self, data: &[u8]) -> Result<(), String> {
+        let mut steps_left = usize::MAX;
         let checked = match &self.0 {
-            Kind::Avro(schema) => schema.check(data),
+            Kind::Avro(schema) => schema.check(data, &mut steps_left),
             Kind::Protobuf(schema) => schema.check(data),
             Kind::Json(schema) => schema.check(data),
         };
         checked.map_err(|violation| violation.to_string())
+    }
+
+    /// As [`Schema::check`], within a number of steps, which take a few nanoseconds each. `None` if
+    /// they do not suffice. They never do for a JSON Schema, whose work cannot be counted.
+    #[inline]
+    pub fn check_within(&self, data: &[u8], steps_left: &mut usize) -> Option<Result<(), String>> {
+        let checked = match &self.0 {
+            Kind::Avro(schema) => schema.check(data, steps_left),
+            Kind::Protobuf(schema) => {
+                *steps_left = steps_left.checked_sub(PROTOBUF_STEPS * data.len())?;
+                schema.check(data)
+            }
+            Kind::Json(_) => return None,
+        };
+        (*steps_left > 0).then(|| checked.map_err(|violation| violation.to_string()))
     }
 
     /// The data after the schema id as one line of JSON, or as it is if it is JSON already.
@@ -194,14 +223,12 @@ impl Schema {
     /// The data does not fit the schema, or exceeds a limit.
     pub fn decode(&self, data: &[u8]) -> Result<String, String> {
         self.check(data)?;
-        let mut json = Json::for_input_of(data.len());
         match &self.0 {
-            Kind::Json(_) => return Ok(String::from_utf8_lossy(data).into()),
-            _ if data.len() > limits::DECODED_SIZE => return Err("the data exceeds 2 MiB".into()),
-            Kind::Avro(schema) => schema.decode(data, &mut json)?,
-            Kind::Protobuf(schema) => schema.decode(data, &mut json)?,
+            Kind::Json(_) => Ok(String::from_utf8_lossy(data).into()),
+            _ if data.len() > limits::DECODED_SIZE => Err("the data exceeds 2 MiB".into()),
+            Kind::Avro(schema) => schema.decode(data),
+            Kind::Protobuf(schema) => schema.decode(data),
         }
-        Ok(json.into_text())
     }
 
     /// Turns JSON into the data after the schema id. `message` names a Protobuf message other than

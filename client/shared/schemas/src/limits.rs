@@ -17,6 +17,12 @@ pub const JSON_DEPTH: usize = 127;
 /// Deepest nesting of a record, and of types that refer to each other.
 pub const DEPTH: usize = 200;
 
+/// Most JSON Schemas that apply to one value, each through the one before, as with `$ref`.
+pub const CHAIN_LENGTH: usize = 32;
+
+/// Most bytes of the compiled patterns of a JSON Schema. A usual one counts as 256 KiB.
+pub const PATTERNS_SIZE: usize = 256 << 20;
+
 /// Most steps of comparing two schemas, or of encoding a record.
 pub const STEP_COUNT: usize = 1_000_000;
 

@@ -1,7 +1,7 @@
 //! Decimals: a big-endian integer in two's complement, and the number of digits after the point.
 
 /// Longer decimals stay bytes: converting them takes quadratic time.
-const SIZE: usize = 64;
+pub(super) const SIZE: usize = 64;
 
 pub(super) fn to_text(bytes: &[u8], scale: u8) -> Option<String> {
     if bytes.len() > SIZE {

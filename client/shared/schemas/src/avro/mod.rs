@@ -1,14 +1,18 @@
 //! Avro. Schemas are printed and compared as Java's library does, since Confluent uses that.
 //!
-//! In JSON, a union is its value, bytes are base64, a decimal is a number with all its digits, and
-//! other logical types are their underlying type.
+//! In JSON, a union is its value, or `{"TYPE": value}` where the value alone would name another
+//! branch. Bytes are base64, a decimal is a number with all its digits, and other logical types are
+//! their underlying type.
 
 mod compare;
 mod decimal;
 mod parse;
 mod print;
 mod read;
+mod unions;
 mod write;
+
+use std::sync::OnceLock;
 
 pub(crate) use parse::defines;
 
@@ -38,6 +42,8 @@ struct Type {
     scale: Option<u8>,
     /// Whether its values take no bytes.
     is_empty: bool,
+    /// For each branch of a union, whether an earlier one may take its objects.
+    shadowed: Vec<OnceLock<bool>>,
 }
 
 #[derive(Debug)]

@@ -1,4 +1,4 @@
-//! Parses Avro schemas. Any text is a name: registries accept more than the specification.
+//! Parses Avro schemas. Any text is a name, since other registries accept more than Java does.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -145,6 +145,7 @@ impl Parser {
                 format!("the order of {} is not ascending, descending or ignore", quoted(name));
             self.schema.flaw.get_or_insert(flaw);
         }
+        self.note_name(name);
         Ok(Field {
             name: name.into(),
             of: self.parse_type(required(tree, "type")?, namespace)?,
@@ -163,6 +164,7 @@ impl Parser {
         if let Some(twice) = symbols.iter().find(|symbol| !distinct.insert(*symbol)) {
             return Err(format!("an enum has the symbol {} twice", quoted(twice)).into());
         }
+        symbols.iter().for_each(|symbol| self.note_name(symbol));
         let default = tree.member("default").and_then(Tree::as_str).map(str::to_owned);
         if let Some(unknown) = default.as_ref().filter(|symbol| !distinct.contains(symbol)) {
             let flaw = format!("the default {} is not a symbol of its enum", quoted(unknown));
@@ -185,12 +187,25 @@ impl Parser {
         if self.names.insert(full.clone(), self.schema.types.len()) >= Some(self.schema.first_own) {
             return Err(format!("the type {} is defined twice", quoted(&full)).into());
         }
+        self.note_name(split_name(&full).1);
         let aliases = self.aliases_of(tree);
         let aliases = aliases.iter().map(|alias| qualified(alias, split_name(&full).0));
         let aliases = aliases.collect::<Result<_, _>>()?;
         let known = [&["type", "name", "namespace", "doc", "aliases"], own].concat();
         let name = Name { full, doc: doc_of(tree), aliases };
         Ok(self.add(kind, Some(name), properties(tree, &known)))
+    }
+
+    fn note_name(&mut self, name: &str) {
+        let is_valid = name.starts_with(|first: char| first.is_alphabetic() || first == '_')
+            && name.chars().all(|letter| letter.is_alphanumeric() || letter == '_');
+        if !is_valid {
+            self.schema.flaw.get_or_insert_with(|| {
+                let rule =
+                    "it may have only letters, digits and _, and must not begin with a digit";
+                format!("the name {} is invalid: {rule}", quoted(name))
+            });
+        }
     }
 
     fn aliases_of(&mut self, tree: &Tree) -> Vec<String> {
@@ -206,7 +221,9 @@ impl Parser {
     fn add(&mut self, kind: Kind, name: Option<Name>, properties: Vec<(String, Tree)>) -> TypeId {
         let is_empty = matches!(kind, Kind::Null | Kind::Fixed(0));
         let scale = scale_of(&properties).filter(|_| matches!(kind, Kind::Bytes | Kind::Fixed(_)));
-        self.schema.types.push(Type { kind, name, properties, scale, is_empty });
+        let branch_count = if let Kind::Union(branches) = &kind { branches.len() } else { 0 };
+        let shadowed = vec![Default::default(); branch_count];
+        self.schema.types.push(Type { kind, name, properties, scale, is_empty, shadowed });
         self.schema.types.len() - 1
     }
 }

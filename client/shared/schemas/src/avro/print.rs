@@ -97,7 +97,7 @@ impl Printer<'_> {
         object.add_text("name", Some(&field.name));
         object.add("type", self.print(field.of, namespace, depth));
         object.add_text("doc", field.doc.as_deref());
-        object.add("default", field.default.clone());
+        object.add("default", field.default.clone().map(|default| self.sorted(default)));
         object.add_text("order", field.order.as_deref());
         object.add("aliases", self.aliases(field.aliases.clone()));
         object.0.extend(self.properties(&field.properties));
@@ -112,11 +112,14 @@ impl Printer<'_> {
     }
 
     fn properties(&self, properties: &[(String, Tree)]) -> Vec<(String, Tree)> {
-        let mut object = Tree::Object(properties.to_vec());
+        self.sorted(Tree::Object(properties.to_vec())).members().to_vec()
+    }
+
+    fn sorted(&self, mut tree: Tree) -> Tree {
         if self.is_normalized {
-            object.sort();
+            tree.sort();
         }
-        object.members().to_vec()
+        tree
     }
 }
 

@@ -2,17 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use super::{Kind, Schema, Type, TypeId, decimal};
+use super::{Field, Kind, Schema, Type, TypeId, decimal};
 use crate::json::Json;
 use crate::limits::DEPTH;
 use crate::violation::{Checked, Violation};
 
 impl Schema {
-    pub(crate) fn check(&self, mut data: &[u8]) -> Checked {
+    /// Each value is a step. If none is left, the verdict has no meaning.
+    pub(crate) fn check(&self, mut data: &[u8], steps_left: &mut usize) -> Checked {
         if self.is_plain_bytes() {
             return Ok(());
         }
-        self.skip(self.root, &mut data, 0)?;
+        self.skip(self.root, &mut data, 0, steps_left)?;
         match data.len() {
             0 => Ok(()),
             count => Err(Violation::new(format!("{count} bytes follow the end of the record"))),
@@ -20,16 +21,18 @@ impl Schema {
     }
 
     /// The data must have passed [`Schema::check`].
-    pub(crate) fn decode(&self, mut data: &[u8], json: &mut Json) -> Result<(), String> {
-        if self.is_plain_bytes() {
-            return json.bytes(data);
+    pub(crate) fn decode(&self, mut data: &[u8]) -> Result<String, String> {
+        let mut json = Json::for_input_of(data.len());
+        match self.is_plain_bytes() {
+            true => json.bytes(data)?,
+            false => self.write(self.root, &mut data, &mut json).map_err(|it| it.to_string())?,
         }
-        self.write(self.root, &mut data, json).map_err(|violation| violation.to_string())
+        Ok(json.into_text())
     }
 
     /// Checks one value. Types that take no bytes are never entered, so the time is linear.
     #[inline(always)]
-    fn skip(&self, id: TypeId, data: &mut &[u8], depth: usize) -> Checked {
+    fn skip(&self, id: TypeId, data: &mut &[u8], depth: usize, steps: &mut usize) -> Checked {
         let of = &self.types[id];
         match &of.kind {
             Kind::Null => Ok(()),
@@ -42,11 +45,11 @@ impl Schema {
             Kind::String => skip_string(data),
             Kind::Fixed(size) => take(data, *size).map(drop),
             Kind::Enum { symbols, .. } => take_choice(data, symbols, "symbol").map(drop),
-            _ => self.skip_nested(of, data, depth + 1),
+            _ => self.skip_nested(of, data, depth + 1, steps),
         }
     }
 
-    fn skip_nested(&self, of: &Type, data: &mut &[u8], depth: usize) -> Checked {
+    fn skip_nested(&self, of: &Type, data: &mut &[u8], depth: usize, steps: &mut usize) -> Checked {
         if depth > DEPTH {
             return Err(Violation::new(format!(
                 "the record is nested more than {DEPTH} levels deep"
@@ -54,22 +57,30 @@ impl Schema {
         }
         match &of.kind {
             Kind::Union(branches) => {
-                self.skip(*take_choice(data, branches, "branch")?, data, depth)
+                spend(steps, 1)?;
+                self.skip(*take_choice(data, branches, "branch")?, data, depth, steps)
             }
-            Kind::Record { fields, stored, .. } => stored.iter().try_for_each(|index| {
-                let field = &fields[*index];
-                self.skip(field.of, data, depth).map_err(|inner| inner.in_field(&field.name))
-            }),
+            Kind::Record { fields, stored, .. } => {
+                spend(steps, 1 + stored.len())?;
+                stored.iter().try_for_each(|index| {
+                    let Field { name, of, .. } = &fields[*index];
+                    self.skip(*of, data, depth, steps).map_err(|inner| inner.in_field(name))
+                })
+            }
             Kind::Array(items) if self.types[*items].is_empty => {
-                while take_count(data)? > 0 {}
+                while take_count(data)? > 0 {
+                    spend(steps, 1)?;
+                }
                 Ok(())
             }
             Kind::Array(items) => each_item(data, |data, index| {
-                self.skip(*items, data, depth).map_err(|inner| inner.in_item(index))
+                spend(steps, 1)?;
+                self.skip(*items, data, depth, steps).map_err(|inner| inner.in_item(index))
             }),
             Kind::Map(values) => each_item(data, |data, _| {
+                spend(steps, 2)?;
                 let key = take_string(data)?;
-                self.skip(*values, data, depth).map_err(|inner| inner.in_field(key))
+                self.skip(*values, data, depth, steps).map_err(|inner| inner.in_field(key))
             }),
             _ => Ok(()),
         }
@@ -88,7 +99,13 @@ impl Schema {
             Kind::String => json.string(take_string(data)?),
             Kind::Enum { symbols, .. } => json.string(take_choice(data, symbols, "symbol")?),
             Kind::Union(branches) => {
-                return self.write(*take_choice(data, branches, "branch")?, data, json);
+                let branch = *take_choice(data, branches, "branch")?;
+                let start = json.position();
+                self.write(branch, data, json)?;
+                if self.is_mistaken(of, branch, json.since(start)) {
+                    json.wrap(start, self.types[branch].label());
+                }
+                Ok(())
             }
             Kind::Array(items) => {
                 json.open('[').map_err(Violation::new)?;
@@ -114,7 +131,7 @@ impl Schema {
         each_item(data, |data, _| {
             let key = take_string(data)?;
             entries.insert(key, *data);
-            self.skip(values, data, 0)
+            self.skip(values, data, 0, &mut { usize::MAX })
         })?;
         json.open('{').map_err(Violation::new)?;
         for (key, mut value) in entries {
@@ -130,6 +147,12 @@ fn write_bytes(of: &Type, bytes: &[u8], json: &mut Json) -> Result<(), String> {
         Some(number) => json.literal(number),
         None => json.bytes(bytes),
     }
+}
+
+#[inline]
+fn spend(steps_left: &mut usize, count: usize) -> Checked {
+    *steps_left = steps_left.saturating_sub(count);
+    if *steps_left == 0 { Err(Violation::new("the check takes too many steps")) } else { Ok(()) }
 }
 
 fn each_item<'a>(

@@ -29,6 +29,11 @@ impl Schema {
         encoded.map_err(|violation| violation.to_string())
     }
 
+    /// The branch of a union that takes this value.
+    pub(super) fn branch_for(&self, branches: &[TypeId], value: &Tree) -> Option<TypeId> {
+        Encoder::new(self).write_union(branches, value).ok()
+    }
+
     pub(crate) fn check_registrable(&self) -> Result<(), String> {
         if let Some(flaw) = &self.flaw {
             return Err(flaw.clone());
@@ -102,7 +107,7 @@ impl<'a> Encoder<'a> {
                 })?;
                 self.write_long(index as i64);
             }
-            (Kind::Union(branches), _) => self.write_union(branches, value)?,
+            (Kind::Union(branches), _) => _ = self.write_union(branches, value)?,
             (Kind::Record { fields, .. }, Tree::Object(members)) => {
                 self.write_record(fields, members)?
             }
@@ -122,18 +127,24 @@ impl<'a> Encoder<'a> {
         Ok(())
     }
 
-    /// The first branch that the value fits. `{"TYPE": value}` names one, as in Avro's own JSON.
-    fn write_union(&mut self, branches: &[TypeId], value: &Tree) -> Checked {
+    /// Takes the first branch that the value fits, if possible without rounding, and returns it.
+    /// `{"TYPE": value}` names one, as in Avro's own JSON.
+    fn write_union(&mut self, branches: &[TypeId], value: &Tree) -> Checked<TypeId> {
         let types = &self.schema.types;
         let named = branches.iter().enumerate().filter_map(|(index, id)| match value.members() {
             [(label, inner)] if label == types[*id].label() => Some((index, inner)),
             _ => None,
         });
+        let named = Vec::from_iter(named.filter(|_| !self.is_in_default));
+        let mut unnamed = Vec::from_iter((0..branches.len()).map(|index| (index, value)));
+        unnamed.sort_by_key(|(index, _)| rounding(&types[branches[*index]].kind, value));
         let start = self.data.len();
         let mut nearest: Option<Violation> = None;
-        for (index, value) in named.chain((0..branches.len()).map(|index| (index, value))) {
+        for (index, value) in named.into_iter().chain(unnamed) {
             self.write_long(index as i64);
-            let Err(violation) = self.write(branches[index], value) else { return Ok(()) };
+            let Err(violation) = self.write(branches[index], value) else {
+                return Ok(branches[index]);
+            };
             if self.step_count > STEP_COUNT {
                 return Err(violation);
             }
@@ -169,7 +180,14 @@ impl<'a> Encoder<'a> {
         let default =
             default.ok_or_else(|| Violation::new("the field is missing, and has no default"))?;
         let was_in_default = std::mem::replace(&mut self.is_in_default, true);
-        let written = self.write(field.of, default);
+        // Java reads the default of such a field from a string too.
+        let number = match (&self.schema.types[field.of].kind, default) {
+            (Kind::Float | Kind::Double, Tree::String(text)) => {
+                text.parse().is_ok_and(f64::is_finite).then(|| Tree::Number(text.clone()))
+            }
+            _ => None,
+        };
+        let written = self.write(field.of, number.as_ref().unwrap_or(default));
         self.is_in_default = was_in_default;
         written
     }
@@ -199,6 +217,12 @@ impl<'a> Encoder<'a> {
             (Tree::String(text), None) => {
                 BASE64_STANDARD.decode(text).map_err(|_| Violation::new("expected bytes in base64"))
             }
+            (Tree::String(text), Some(_))
+                if let Ok(bytes) = BASE64_STANDARD.decode(text)
+                    && bytes.len() > decimal::SIZE =>
+            {
+                Ok(bytes)
+            }
             (_, Some(_)) if !self.is_in_default => {
                 Err(Violation::new(format!("expected a decimal number, found {}", value.kind())))
             }
@@ -217,9 +241,22 @@ impl<'a> Encoder<'a> {
     }
 }
 
-fn float_of<T: std::str::FromStr>(value: &Tree) -> Option<T> {
+/// A number that is too large for the type does not become infinite.
+fn float_of<T: std::str::FromStr + Into<f64> + Copy>(value: &Tree) -> Option<T> {
     let special = value.as_str().filter(|text| ["NaN", "Infinity", "-Infinity"].contains(text));
-    value.as_number().or_else(|| special?.parse().ok())
+    let number = value.as_number().filter(|number: &T| (*number).into().is_finite());
+    number.or_else(|| special?.parse().ok())
+}
+
+/// 0 if a type keeps a number as it is. A float loses more than a double.
+fn rounding(kind: &Kind, value: &Tree) -> u8 {
+    let Some(double) = value.as_number::<f64>() else { return 0 };
+    let loses_digits = value.as_number::<i64>().is_some_and(|it| i128::from(it) != double as i128);
+    match kind {
+        Kind::Float if loses_digits || (double as f32).to_string().parse() != Ok(double) => 2,
+        Kind::Double if loses_digits => 1,
+        _ => 0,
+    }
 }
 
 fn mismatch(of: &Type, value: &Tree) -> Violation {

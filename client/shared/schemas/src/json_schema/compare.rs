@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::facts::{Facts, Object, Values};
+use super::sameness::Sameness;
 use super::{
-    ALL_TYPES, ANY, Bound, Check, FRACTION, Keyword, NOTHING, NodeId, OBJECT, Schema, is_multiple,
-    type_names,
+    ALL_TYPES, ANY, Check, FRACTION, Keyword, NOTHING, NodeId, Number, OBJECT, Schema, type_names,
 };
 use crate::api::Policy;
 use crate::compatibility::{Incompatibility, Rule, add_within};
@@ -28,6 +28,7 @@ struct Comparison<'a> {
     known: BTreeMap<(NodeId, Values), Found>,
     /// The pairs that count as compatible, in order. Later ones may rest on earlier ones.
     assumed: Vec<(NodeId, Values)>,
+    sameness: Sameness,
     depth: usize,
     steps_left: usize,
 }
@@ -40,12 +41,10 @@ impl Schema {
             policy,
             known: BTreeMap::new(),
             assumed: Vec::new(),
+            sameness: Sameness::default(),
             depth: 0,
             steps_left: STEP_COUNT,
         };
-        if comparison.is_same(self.root, writer.root) {
-            return Vec::new();
-        }
         let found = comparison.compare(self.root, Values::of([writer.root]));
         if comparison.steps_left == 0 {
             return vec![Incompatibility::too_complex()];
@@ -72,6 +71,9 @@ impl<'a> Comparison<'a> {
         let steps =
             if self.depth < DEPTH / 2 { 1 + written.excluded.len() / 8 } else { usize::MAX };
         if !self.spend(steps) || self.reader.nodes[id].keywords.is_empty() {
+            return Vec::new();
+        }
+        if written.nodes.iter().any(|written| self.is_same(id, *written)) {
             return Vec::new();
         }
         let pair = (id, written);
@@ -178,23 +180,27 @@ impl<'a> Comparison<'a> {
                     .then(|| Incompatibility::new(Rule::TypeChanged, detail));
             }
             Check::Bound(own) => alike.any(|other| match other.check {
-                Check::Bound(bound) => is_within(bound, *own),
+                Check::Bound(bound) => bound.is_within(*own),
                 _ => false,
             }),
             Check::MultipleOf(own) => {
-                (types & FRACTION == 0 && is_multiple(1.0, *own))
+                (types & FRACTION == 0 && Number::of_count(1).is_multiple_of(*own) == Some(true))
                     || alike.any(|other| match other.check {
-                        Check::MultipleOf(factor) => is_multiple(factor, *own),
+                        Check::MultipleOf(factor) => factor.is_multiple_of(*own) == Some(true),
                         _ => false,
                     })
             }
             Check::Not if self.is_disjoint(Values::of([keyword.children[0]]), written, 0) => true,
-            // It depends on all keywords beside it.
-            Check::Unevaluated => false,
-            check => alike.any(|other| {
-                let mut children = keyword.children.iter().zip(&other.children);
-                other.check == *check && children.all(|(own, written)| self.is_same(*own, *written))
+            // These depend on the keywords beside them, and on the path to them.
+            Check::Unevaluated | Check::Dynamic => false,
+            Check::Contains { least, most } => alike.any(|other| {
+                matches!(other.check, Check::Contains { least: from, most: to }
+                    if from >= *least && to <= *most)
+                    && self.has_same_children(keyword, other)
             }),
+            check => {
+                alike.any(|other| other.check == *check && self.has_same_children(keyword, other))
+            }
         };
         let (rule, detail) = match keyword.children.is_empty() {
             true => (
@@ -232,7 +238,9 @@ impl<'a> Comparison<'a> {
             let is_exact = keyword.check == Check::OneOf && self.policy == Policy::Strict;
             if !is_exact
                 || others.all(|other| {
-                    written.values.excluded.iter().any(|known| self.is_same(*other, *known))
+                    let mut excluded = written.values.excluded.iter();
+                    excluded.clone().any(|known| self.is_same(*other, *known))
+                        || excluded.any(|known| self.is_same_within(*other, *known, written))
                 })
             {
                 return found;
@@ -254,7 +262,7 @@ impl<'a> Comparison<'a> {
         let is_possible = |index: &usize| {
             let limits = written.keywords.iter().filter(|other| other.name == "maxItems");
             limits.into_iter().all(|other| match other.check {
-                Check::Bound(most) => most.admits((index + 1) as f64),
+                Check::Bound(most) => most.admits(Number::of_count(index + 1)),
                 _ => false,
             })
         };
@@ -287,11 +295,12 @@ impl<'a> Comparison<'a> {
 
     fn compare_properties(&mut self, own: Object<'a>, written: &Facts<'a>) -> Found {
         let declared = BTreeSet::from_iter(written.objects().flat_map(|object| object.names));
-        let pattern_count: usize =
-            written.objects().chain([own]).map(|object| object.patterns().count()).sum();
+        let objects = written.objects().chain([own]);
+        let patterns = Vec::from_iter(objects.flat_map(Object::patterns).map(|it| it.0));
         let mut found = Vec::new();
         for name in BTreeSet::from_iter(own.names).union(&declared) {
-            if !self.spend(written.keywords.len() + pattern_count * (1 + name.len())) {
+            let is_affordable = patterns.iter().all(|it| self.spend(it.cost(name.len())));
+            if !is_affordable || !self.spend(written.keywords.len()) {
                 break;
             }
             let values = written.property(name);
@@ -381,33 +390,38 @@ impl<'a> Comparison<'a> {
                 && own.required().union(&written.required()).any(is_apart))
     }
 
-    /// Whether two nodes have the same keywords, and so have all their children.
-    fn is_same(&mut self, own: NodeId, written: NodeId) -> bool {
-        let mut pending = vec![(own, written)];
-        let mut seen = BTreeSet::new();
-        while let Some(pair) = pending.pop() {
-            let own = &self.reader.nodes[pair.0].keywords;
-            let written = &self.writer.nodes[pair.1].keywords;
-            if own.len() != written.len() || !self.spend(1 + own.len()) {
-                return false;
-            }
-            for (own, written) in own.iter().zip(written) {
-                if (own.name, &own.check, own.children.len())
-                    != (written.name, &written.check, written.children.len())
-                {
-                    return false;
-                }
-                let children = own.children.iter().copied().zip(written.children.iter().copied());
-                pending.extend(children.filter(|pair| seen.insert(*pair)));
-            }
+    /// Whether two nodes differ only in properties that no value of the writer has.
+    fn is_same_within(&mut self, own: NodeId, known: NodeId, written: &Facts<'a>) -> bool {
+        let own = self.facts(self.reader, Values::of([own]));
+        let known = self.facts(self.writer, Values::of([known]));
+        if (own.values.types, own.keywords.len()) != (known.values.types, known.keywords.len()) {
+            return false;
         }
-        true
+        own.keywords.iter().zip(&known.keywords).all(|(own, known)| {
+            let Some((own, known)) = Object::of(own).zip(Object::of(known)) else {
+                return own.check != Check::Unevaluated
+                    && own.is_like(known)
+                    && self.has_same_children(own, known);
+            };
+            let node = |object: Object<'_>, name| object.named(name).unwrap_or(object.others());
+            own.patterns().chain(known.patterns()).next().is_none()
+                && self.is_same(own.others(), known.others())
+                && own.names.iter().chain(known.names).all(|name| {
+                    self.is_same(node(own, name), node(known, name))
+                        || self.facts(self.writer, written.property(name)).values.types == 0
+                })
+        })
     }
-}
 
-fn is_within(inner: Bound, outer: Bound) -> bool {
-    inner.is_lower == outer.is_lower
-        && (outer.admits(inner.limit) || (inner.limit == outer.limit && inner.is_exclusive))
+    fn has_same_children(&mut self, own: &Keyword, written: &Keyword) -> bool {
+        own.pairs(written).all(|(own, written)| self.is_same(own, written))
+    }
+
+    fn is_same(&mut self, own: NodeId, written: NodeId) -> bool {
+        let schemas = [self.reader, self.writer];
+        let (is_same, step_count) = self.sameness.of(schemas, (own, written), self.steps_left);
+        self.spend(step_count) && is_same
+    }
 }
 
 fn property_fault(rule: Rule) -> Incompatibility {

@@ -1,22 +1,18 @@
 //! Turns the JSON of a schema into nodes, and rejects keywords of the wrong form.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
 
-use regex_lite::RegexBuilder;
 use serde_json::{Map, Value};
 
 use super::documents::{Documents, Place};
 use super::{
-    ALL_TYPES, ANY, ARRAY, Bound, Check, Keyword, NOTHING, NUMBER, Node, NodeId, OBJECT, Pattern,
-    STRING, Schema, TYPE_NAMES, Types, unify_numbers,
+    ALL_TYPES, ANY, ARRAY, Bound, Check, Keyword, NOTHING, NUMBER, Node, NodeId, Number, OBJECT,
+    Pattern, Referenced, STRING, Schema, TYPE_NAMES, Types, unify_numbers,
 };
 use crate::limits::quoted;
 use crate::tree::Tree;
 use crate::{ParseError, Source};
-
-/// Most bytes of one compiled pattern, and most patterns that are compiled.
-const PATTERN_SIZE: usize = 64 << 10;
-const PATTERN_COUNT: usize = 1000;
 
 const SIZE_BOUNDS: [(&str, &str, Types); 3] = [
     ("minLength", "maxLength", STRING),
@@ -32,7 +28,7 @@ struct Compiler<'a> {
     known: BTreeMap<*const Value, NodeId>,
     /// A chain of `$ref`s can be too long for recursion.
     pending: Vec<(NodeId, Place<'a>)>,
-    pattern_count: usize,
+    patterns: BTreeMap<String, Arc<Pattern>>,
 }
 
 /// The node that is being compiled.
@@ -45,17 +41,18 @@ struct Builder<'a, 'c> {
 impl Schema {
     pub(crate) fn parse(text: &str, references: &[Source]) -> Compiled<Schema> {
         let tree = Tree::parse(text)?;
-        let root = value_of(&tree)?;
-        let referenced = references.iter().map(|source| {
-            let value = Tree::parse(&source.text).and_then(|tree| value_of(&tree));
-            value.map_err(|error| format!("reference {}: {error}", quoted(&source.name)))
+        let value = value_of(&tree)?;
+        let referenced = references.iter().map(|Source { name, text }| {
+            let value = Tree::parse(text).and_then(|tree| value_of(&tree));
+            let value = value.map_err(|error| format!("reference {}: {error}", quoted(name)))?;
+            Ok((name.clone(), value))
         });
-        let referenced = referenced.collect::<Result<Vec<_>, _>>()?;
+        let referenced = Referenced(referenced.collect::<Result<_, String>>()?);
         let mut documents = Documents::default();
-        for (source, value) in references.iter().zip(&referenced) {
-            documents.add(&source.name, value);
+        for (name, value) in referenced.0.iter() {
+            documents.add(name, value);
         }
-        let place = documents.add("", &root);
+        let place = documents.add("", &value);
         let nothing = Node {
             keywords: vec![keyword("false", ALL_TYPES, Check::Type(0))],
             has_default: false,
@@ -66,7 +63,7 @@ impl Schema {
             nodes,
             known: BTreeMap::new(),
             pending: Vec::new(),
-            pattern_count: 0,
+            patterns: BTreeMap::new(),
         };
         let root =
             compiler.node_of(place).ok_or("a JSON Schema is an object or a boolean".to_owned())?;
@@ -76,8 +73,19 @@ impl Schema {
                 Builder { compiler: &mut compiler, place, keywords: Vec::new() }.build()?;
             compiler.nodes[id] = Node { keywords, has_default };
         }
-        check_progress(&compiler.nodes)?;
-        Ok(Schema { tree, nodes: compiler.nodes, root })
+        let Compiler { nodes, patterns, .. } = compiler;
+        let chain_length = longest_chain(&nodes)?;
+        let patterns = patterns.into_values().collect();
+        Ok(Schema {
+            tree,
+            value,
+            referenced,
+            nodes,
+            root,
+            patterns,
+            chain_length,
+            checker: OnceLock::new(),
+        })
     }
 }
 
@@ -106,43 +114,51 @@ impl<'a> Compiler<'a> {
         }
     }
 
-    fn pattern(&mut self, text: &str) -> Pattern {
-        self.pattern_count += 1;
-        let compile = || RegexBuilder::new(text).size_limit(PATTERN_SIZE).build().ok();
-        Pattern {
-            text: text.into(),
-            regex: (self.pattern_count <= PATTERN_COUNT).then(compile).flatten(),
-        }
+    fn pattern(&mut self, text: &str) -> Arc<Pattern> {
+        self.patterns.entry(text.into()).or_insert_with(|| Pattern::new(text).into()).clone()
     }
 }
 
 impl<'a> Builder<'a, '_> {
     fn build(mut self) -> Compiled<Vec<Keyword>> {
-        for name in ["$ref", "$dynamicRef", "$recursiveRef"] {
-            let Some(target) = self.read(name, "a string", Value::as_str)? else { continue };
-            if let Some(place) = self.compiler.documents.resolve(&self.place, target)? {
-                let child = self
-                    .compiler
-                    .node_of(place)
-                    .ok_or_else(|| wrong(name, "the place of a schema"))?;
-                self.add(name, ALL_TYPES, Check::AllOf, vec![child]);
-            }
-            if !self.place.is_recent {
-                return Ok(self.keywords);
-            }
+        self.add_reference("$ref")?;
+        if self.place.is_recent {
+            self.add_reference("$dynamicRef")?;
+            self.add_reference("$recursiveRef")?;
+        } else if self.place.value.get("$ref").is_some() {
+            return Ok(self.keywords);
         }
         self.add_values()?;
         self.add_bounds()?;
         self.add_items()?;
-        self.add_properties()?;
         self.add_dependencies()?;
         self.add_combinations()?;
-        for (name, applies_to) in [("unevaluatedItems", ARRAY), ("unevaluatedProperties", OBJECT)] {
-            if let Some(child) = self.child(name)?.filter(|_| self.place.is_recent) {
-                self.add(name, applies_to, Check::Unevaluated, vec![child]);
-            }
+        self.add_properties()?;
+        if let Some(child) = self.unevaluated("unevaluatedItems")? {
+            self.add("unevaluatedItems", ARRAY, Check::Unevaluated, vec![child]);
         }
         Ok(self.keywords)
+    }
+
+    fn add_reference(&mut self, name: &'static str) -> Compiled {
+        let Some(target) = self.read(name, "a string", Value::as_str)? else { return Ok(()) };
+        let documents = &self.compiler.documents;
+        let Some(place) = documents.resolve(&self.place, target)? else { return Ok(()) };
+        let others = if name == "$ref" { Vec::new() } else { documents.rivals_of(&place)? };
+        let check = if others.is_empty() { Check::AllOf } else { Check::Dynamic };
+        let children = [place].into_iter().chain(others).map(|place| self.compiler.node_of(place));
+        let children = children.collect::<Option<_>>();
+        self.add(
+            name,
+            ALL_TYPES,
+            check,
+            children.ok_or_else(|| wrong(name, "the place of a schema"))?,
+        );
+        Ok(())
+    }
+
+    fn unevaluated(&mut self, name: &str) -> Compiled<Option<NodeId>> {
+        if self.place.is_recent { self.child(name) } else { Ok(None) }
     }
 
     fn add_values(&mut self) -> Compiled {
@@ -157,10 +173,10 @@ impl<'a> Builder<'a, '_> {
             self.keywords.push(keyword("type", ALL_TYPES, Check::Type(types)));
         }
         if let Some(values) = self.read("enum", "an array", Value::as_array)? {
-            self.keywords.push(keyword("enum", ALL_TYPES, Check::Enum(values.clone())));
+            self.keywords.push(keyword("enum", ALL_TYPES, listing(values)));
         }
         if let Some(value) = self.place.value.get("const") {
-            self.keywords.push(keyword("const", ALL_TYPES, Check::Enum(vec![value.clone()])));
+            self.keywords.push(keyword("const", ALL_TYPES, listing([value])));
         }
         if let Some(text) = self.read("pattern", "a string", Value::as_str)? {
             self.keywords.push(keyword(
@@ -169,7 +185,7 @@ impl<'a> Builder<'a, '_> {
                 Check::Pattern(self.compiler.pattern(text)),
             ));
         }
-        let positive = |value: &Value| value.as_f64().filter(|factor| *factor > 0.0);
+        let positive = |value: &Value| Number::of(value).filter(|it| *it > Number::of_count(0));
         if let Some(factor) = self.read("multipleOf", "a positive number", positive)? {
             self.keywords.push(keyword("multipleOf", NUMBER, Check::MultipleOf(factor)));
         }
@@ -183,7 +199,7 @@ impl<'a> Builder<'a, '_> {
         {
             // In draft 4 it is a flag for the other keyword.
             let flag = self.place.value[exclusive].as_bool();
-            if let Some(limit) = self.read(name, "a number", Value::as_f64)? {
+            if let Some(limit) = self.read(name, "a number", Number::of)? {
                 bounds.push((
                     name,
                     NUMBER,
@@ -191,14 +207,15 @@ impl<'a> Builder<'a, '_> {
                 ));
             }
             if flag.is_none()
-                && let Some(limit) = self.read(exclusive, "a number", Value::as_f64)?
+                && let Some(limit) = self.read(exclusive, "a number", Number::of)?
             {
                 bounds.push((exclusive, NUMBER, Bound { limit, is_lower, is_exclusive: true }));
             }
         }
         for (least, most, applies_to) in SIZE_BOUNDS {
             for (name, is_lower) in [(least, true), (most, false)] {
-                let bound = |count| Bound { limit: count as f64, is_lower, is_exclusive: false };
+                let bound =
+                    |count| Bound { limit: Number::of_count(count), is_lower, is_exclusive: false };
                 let count = self.count(name)?.filter(|count| *count > 0 || !is_lower);
                 bounds.extend(count.map(|count| (name, applies_to, bound(count))));
             }
@@ -240,7 +257,10 @@ impl<'a> Builder<'a, '_> {
         }
         let named = self.named_children("properties")?;
         let matched = self.named_children("patternProperties")?;
-        let others = self.child("additionalProperties")?;
+        let mut unevaluated = self.unevaluated("unevaluatedProperties")?;
+        // Where no other schema evaluates properties, the two keywords mean the same.
+        let is_alone = !self.keywords.iter().any(Keyword::is_in_place);
+        let others = self.child("additionalProperties")?.or(unevaluated.take_if(|_| is_alone));
         if !named.is_empty() || !matched.is_empty() || others.is_some() {
             let name = if others.is_some() { "additionalProperties" } else { "properties" };
             let children =
@@ -251,6 +271,9 @@ impl<'a> Builder<'a, '_> {
         }
         if let Some(child) = self.child("propertyNames")? {
             self.add("propertyNames", OBJECT, Check::PropertyNames, vec![child]);
+        }
+        if let Some(child) = unevaluated {
+            self.add("unevaluatedProperties", OBJECT, Check::Unevaluated, vec![child]);
         }
         Ok(())
     }
@@ -339,6 +362,10 @@ impl<'a> Builder<'a, '_> {
     }
 }
 
+fn listing<'a>(values: impl IntoIterator<Item = &'a Value>) -> Check {
+    Check::Enum(values.into_iter().map(|value| (value.to_string(), value.clone())).collect())
+}
+
 fn texts(value: &Value) -> Option<Vec<String>> {
     value.as_array()?.iter().map(|item| item.as_str().map(Into::into)).collect()
 }
@@ -347,27 +374,25 @@ fn wrong(name: &str, expected: &str) -> ParseError {
     format!("{} must be {expected}", quoted(name)).into()
 }
 
-/// Rejects a cycle that applies a schema to the same value again, which would never end.
-fn check_progress(nodes: &[Node]) -> Result<(), String> {
+/// The most nodes that apply to one value, each through the one before. A cycle would never end.
+fn longest_chain(nodes: &[Node]) -> Result<usize, String> {
     let in_place = |node: &'_ Node| {
-        use Check::{AllOf, AnyOf, Dependent, If, Not, OneOf};
-        let keywords = node.keywords.iter();
-        let keywords = keywords.filter(|keyword| {
-            matches!(keyword.check, AllOf | AnyOf | OneOf | Not | If | Dependent(_))
-        });
+        let keywords = node.keywords.iter().filter(|keyword| keyword.is_in_place());
         keywords.flat_map(|keyword| keyword.children.clone()).collect::<Vec<_>>()
     };
+    let mut lengths = vec![1; nodes.len()];
     let mut parent_counts = vec![0usize; nodes.len()];
     nodes.iter().flat_map(in_place).for_each(|child| parent_counts[child] += 1);
     let mut free: Vec<NodeId> = (0..nodes.len()).filter(|id| parent_counts[*id] == 0).collect();
     while let Some(id) = free.pop() {
         for child in in_place(&nodes[id]) {
+            lengths[child] = lengths[child].max(lengths[id] + 1);
             parent_counts[child] -= 1;
             free.extend((parent_counts[child] == 0).then_some(child));
         }
     }
     match parent_counts.iter().all(|count| *count == 0) {
-        true => Ok(()),
+        true => Ok(lengths.into_iter().max().unwrap_or(0)),
         false => {
             Err("a $ref is cyclic: it leads back to itself without entering a property or an item"
                 .into())

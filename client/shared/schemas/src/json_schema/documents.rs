@@ -6,7 +6,7 @@ use std::rc::Rc;
 use serde_json::Value;
 
 use crate::ParseError;
-use crate::limits::quoted;
+use crate::limits::{REFERENCE_COUNT, quoted};
 
 /// Longer ones are not URIs of schemas, and every nested `$id` would copy them.
 const URI_SIZE: usize = 2000;
@@ -23,7 +23,11 @@ pub(super) struct Place<'a> {
 
 /// The documents and their parts that have an `$id` or an anchor, by URI.
 #[derive(Default)]
-pub(super) struct Documents<'a>(BTreeMap<String, Place<'a>>);
+pub(super) struct Documents<'a> {
+    places: BTreeMap<String, Place<'a>>,
+    /// The parts with each dynamic anchor.
+    dynamic: BTreeMap<&'a str, Vec<Place<'a>>>,
+}
 
 impl<'a> Place<'a> {
     /// A value inside this one.
@@ -39,19 +43,22 @@ impl<'a> Documents<'a> {
         let draft = value["$schema"].as_str().unwrap_or_default();
         let is_recent = draft.contains("/draft/20");
         let place = Place { value, base: name.into(), is_recent }.enter(value);
-        self.0.insert(name.into(), place.clone());
+        self.places.insert(name.into(), place.clone());
         self.add_identified(&place, &Rc::from(""));
         place
     }
 
     fn add_identified(&mut self, place: &Place<'a>, outer_base: &Rc<str>) {
         if !Rc::ptr_eq(&place.base, outer_base) {
-            self.0.insert(place.base.to_string(), place.clone());
+            self.places.insert(place.base.to_string(), place.clone());
+        }
+        if let Some(anchor) = dynamic_anchor_of(place.value) {
+            self.dynamic.entry(anchor).or_default().push(place.clone());
         }
         let anchors = ["$anchor", "$dynamicAnchor"].map(|key| place.value[key].as_str());
         let of_id = id_of(place.value).map(|id| split_fragment(id).1);
         for anchor in anchors.into_iter().chain([of_id]).flatten().filter(|name| !name.is_empty()) {
-            self.0.insert(format!("{}#{anchor}", place.base), place.clone());
+            self.places.insert(format!("{}#{anchor}", place.base), place.clone());
         }
         let members = place.value.as_object().into_iter().flatten();
         let members = members.filter(|(key, _)| !["enum", "const", "examples"].contains(&&***key));
@@ -61,14 +68,27 @@ impl<'a> Documents<'a> {
         }
     }
 
-    /// `None` for a meta-schema, which is not checked.
+    /// The other parts to which a dynamic reference to this one may lead.
+    pub(super) fn rivals_of(&self, target: &Place<'a>) -> Result<Vec<Place<'a>>, String> {
+        let alike = dynamic_anchor_of(target.value).and_then(|anchor| self.dynamic.get(anchor));
+        let alike = alike.map_or(&[][..], Vec::as_slice);
+        if alike.len() > REFERENCE_COUNT {
+            return Err(format!(
+                "more than {REFERENCE_COUNT} schemas have the same dynamic anchor"
+            ));
+        }
+        Ok(alike.iter().filter(|place| !std::ptr::eq(place.value, target.value)).cloned().collect())
+    }
+
+    /// `None` for a meta-schema, which is not compared.
     pub(super) fn resolve(
         &self,
         from: &Place<'a>,
         target: &str,
     ) -> Result<Option<Place<'a>>, ParseError> {
         let (uri, fragment) = split_fragment(target);
-        let Some(document) = self.0.get(&joined(&from.base, uri)).or(self.0.get(uri)) else {
+        let Some(document) = self.places.get(&joined(&from.base, uri)).or(self.places.get(uri))
+        else {
             if uri.contains("://json-schema.org/") {
                 return Ok(None);
             }
@@ -81,7 +101,7 @@ impl<'a> Documents<'a> {
         let fragment = percent_encoding::percent_decode_str(fragment).decode_utf8_lossy();
         let found = match fragment.strip_prefix('/') {
             None if fragment.is_empty() => Some(document.clone()),
-            None => self.0.get(&format!("{}#{fragment}", document.base)).cloned(),
+            None => self.places.get(&format!("{}#{fragment}", document.base)).cloned(),
             Some(pointer) => pointer.split('/').try_fold(document.clone(), |place, step| {
                 Some(place.enter(place.value.pointer(&format!("/{step}"))?))
             }),
@@ -90,6 +110,11 @@ impl<'a> Documents<'a> {
             .map(Some)
             .ok_or_else(|| format!("the $ref {} points to nothing", quoted(target)).into())
     }
+}
+
+/// The recursive anchor of draft 2019-09 has no name.
+fn dynamic_anchor_of(value: &Value) -> Option<&str> {
+    value["$dynamicAnchor"].as_str().or((value["$recursiveAnchor"] == true).then_some(""))
 }
 
 fn id_of(value: &Value) -> Option<&str> {

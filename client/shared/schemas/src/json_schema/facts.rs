@@ -1,11 +1,14 @@
 //! What is known of all values that fit some nodes of a schema.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::validate::Validator;
-use super::{ALL_TYPES, BOOLEAN, Check, Keyword, NULL, NodeId, Pattern, Schema, Types, type_of};
+use super::{
+    ALL_TYPES, BOOLEAN, Check, Keyword, NULL, NodeId, Number, Pattern, Schema, Types, type_of,
+};
+use crate::limits::CHAIN_LENGTH;
 
 /// The values that fit all of `nodes` and none of `excluded`, and have one of the `types`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,9 +44,16 @@ impl<'a> Facts<'a> {
                         );
                     }
                     Check::Type(types) => values.types &= types,
+                    Check::Not
+                        if let [Keyword { check: Check::Type(types), .. }] =
+                            schema.nodes[keyword.children[0]].keywords[..] =>
+                    {
+                        values.types &= !types;
+                        keywords.push(keyword);
+                    }
                     Check::Enum(allowed) => {
                         values.types &=
-                            allowed.iter().fold(0, |types, value| types | type_of(value));
+                            allowed.values().fold(0, |types, value| types | type_of(value));
                         keywords.push(keyword);
                     }
                     _ => keywords.push(keyword),
@@ -55,14 +65,9 @@ impl<'a> Facts<'a> {
 
     /// The work of finding them, and of one look at all.
     pub(super) fn size(&self) -> usize {
-        let size = |keyword: &&Keyword| match &keyword.check {
-            Check::Required(names) => names.len(),
-            Check::Enum(values) => values.len(),
-            _ => keyword.children.len(),
-        };
         self.values.nodes.len()
             + self.keywords.len()
-            + self.keywords.iter().map(size).sum::<usize>() / 8
+            + self.keywords.iter().map(|keyword| keyword.size()).sum::<usize>() / 8
     }
 
     /// The cases of an `anyOf` or `oneOf` whose branch is not known yet.
@@ -85,7 +90,7 @@ impl<'a> Facts<'a> {
     /// A list that has all the values, if they are few.
     pub(super) fn list(&self) -> Option<Vec<Value>> {
         let listed = self.keywords.iter().find_map(|keyword| match &keyword.check {
-            Check::Enum(values) => Some(values.clone()),
+            Check::Enum(values) => Some(values.values().cloned().collect()),
             _ => None,
         });
         let is_small = self.values.types & !(NULL | BOOLEAN) == 0;
@@ -94,11 +99,11 @@ impl<'a> Facts<'a> {
 
     /// Whether a value is one of them. `None`: unknown.
     pub(super) fn admits(&self, value: &Value, steps_left: &mut usize) -> Option<bool> {
-        let mut validator = Validator::new(self.schema, *steps_left);
-        let fits = self.values.types & type_of(value) != 0
-            && self.values.nodes.iter().all(|id| validator.validate(*id, value).is_ok());
-        *steps_left = validator.steps_left;
-        (!validator.has_guessed && *steps_left > 0).then_some(fits)
+        if self.values.types & type_of(value) == 0 {
+            return Some(false);
+        }
+        let mut probe = Probe { schema: self.schema, value, text: value.to_string(), steps_left };
+        all(self.values.nodes.iter().map(|id| probe.node(*id, 0)))
     }
 
     pub(super) fn required(&self) -> BTreeSet<&'a str> {
@@ -125,11 +130,82 @@ impl<'a> Facts<'a> {
     }
 }
 
+/// Decides whether a value that a schema lists fits a node. It looks into no array or object.
+struct Probe<'a> {
+    schema: &'a Schema,
+    value: &'a Value,
+    text: String,
+    steps_left: &'a mut usize,
+}
+
+impl Probe<'_> {
+    fn node(&mut self, id: NodeId, depth: usize) -> Option<bool> {
+        let keywords = &self.schema.nodes[id].keywords;
+        *self.steps_left = self.steps_left.saturating_sub(keywords.len().max(1));
+        if *self.steps_left == 0 || depth > CHAIN_LENGTH {
+            return None;
+        }
+        let applying = keywords.iter().filter(|it| it.applies_to & type_of(self.value) != 0);
+        all(applying.map(|keyword| self.keyword(keyword, depth + 1)))
+    }
+
+    fn keyword(&mut self, Keyword { check, children, .. }: &Keyword, depth: usize) -> Option<bool> {
+        let value = self.value;
+        match check {
+            Check::Type(types) => Some(types & type_of(value) != 0),
+            Check::Enum(values) => Some(values.contains_key(&self.text)),
+            Check::Bound(bound) => Some(bound.admits(measure(value)?)),
+            Check::MultipleOf(factor) => measure(value)?.is_multiple_of(*factor),
+            Check::Pattern(pattern) => {
+                *self.steps_left = self.steps_left.saturating_sub(pattern.cost(self.text.len()));
+                pattern.matches(value.as_str()?)
+            }
+            Check::Required(names) => Some(names.iter().all(|name| value.get(name).is_some())),
+            Check::AllOf => all(children.iter().map(|child| self.node(*child, depth))),
+            Check::Not => self.node(children[0], depth).map(|fits| !fits),
+            Check::AnyOf | Check::OneOf => {
+                let fitting =
+                    children.iter().map(|child| self.node(*child, depth).map(usize::from));
+                let count = fitting.sum::<Option<usize>>()?;
+                Some(count == 1 || (count > 1 && *check == Check::AnyOf))
+            }
+            Check::If => {
+                let holds = self.node(children[0], depth)?;
+                self.node(children[if holds { 1 } else { 2 }], depth)
+            }
+            _ => None,
+        }
+    }
+}
+
+/// One that is false decides, even if others are unknown.
+fn all(verdicts: impl Iterator<Item = Option<bool>>) -> Option<bool> {
+    let mut combined = Some(true);
+    for verdict in verdicts {
+        match verdict {
+            Some(true) => {}
+            Some(false) => return verdict,
+            None => combined = None,
+        }
+    }
+    combined
+}
+
+/// What a bound applies to.
+fn measure(value: &Value) -> Option<Number> {
+    match value {
+        Value::String(text) => Some(Number::of_count(text.chars().count())),
+        Value::Array(items) => Some(Number::of_count(items.len())),
+        Value::Object(members) => Some(Number::of_count(members.len())),
+        _ => Number::of(value),
+    }
+}
+
 /// The parts of a [`Check::Properties`].
 #[derive(Clone, Copy)]
 pub(super) struct Object<'a> {
     pub(super) names: &'a [String],
-    patterns: &'a [Pattern],
+    patterns: &'a [Arc<Pattern>],
     children: &'a [NodeId],
 }
 
@@ -147,20 +223,23 @@ impl<'a> Object<'a> {
     }
 
     pub(super) fn patterns(self) -> impl Iterator<Item = (&'a Pattern, NodeId)> {
-        self.patterns.iter().zip(self.children[self.names.len()..].iter().copied())
+        self.patterns
+            .iter()
+            .map(|pattern| &**pattern)
+            .zip(self.children[self.names.len()..].iter().copied())
     }
 
     pub(super) fn others(self) -> NodeId {
         self.children[self.children.len() - 1]
     }
 
-    /// The nodes that apply to a property. Those that an unchecked pattern leaves in doubt are
-    /// included only with `includes_doubtful`.
+    /// The nodes that apply to a property. Those that a pattern without a verdict leaves in doubt
+    /// are included only with `includes_doubtful`.
     pub(super) fn nodes_of(self, name: &str, includes_doubtful: bool) -> Vec<NodeId> {
         let mut nodes = Vec::from_iter(self.named(name));
         let mut is_other = nodes.is_empty();
         for (pattern, node) in self.patterns() {
-            let matches = pattern.regex.as_ref().map(|regex| regex.is_match(name));
+            let matches = pattern.matches(name);
             nodes.extend(matches.unwrap_or(includes_doubtful).then_some(node));
             is_other &= !matches.unwrap_or(!includes_doubtful);
         }

@@ -1,17 +1,27 @@
 //! JSON Schema, from draft 4 to 2020-12. Without `$schema` a schema is of draft 7.
 //!
-//! A schema is compiled to nodes, each a list of keywords that all must hold. Validation and
-//! comparison share them. The libraries for validation have no limit on their work, which a few
-//! `$ref`s make exponential.
+//! A library validates records. For comparisons, a schema is compiled to nodes, each a list of
+//! keywords that all must hold.
 
+mod budget;
 mod compare;
 mod compile;
 mod documents;
 mod facts;
+mod instance;
+mod number;
+mod pattern;
+mod sameness;
+mod spelling;
 mod validate;
 
-use regex_lite::Regex;
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use number::{Bound, Number};
+use pattern::Pattern;
 use serde_json::Value;
+use validate::{Checker, Referenced};
 
 use crate::tree::Tree;
 
@@ -51,13 +61,19 @@ const TYPE_NAMES: [(&str, Types); 7] = [
 #[derive(Debug)]
 pub(crate) struct Schema {
     tree: Tree,
+    value: Value,
+    referenced: Referenced,
     nodes: Vec<Node>,
     root: NodeId,
+    patterns: Vec<Arc<Pattern>>,
+    /// The most nodes that apply to one value, each through the one before.
+    chain_length: usize,
+    /// Most uses of a schema need none.
+    checker: OnceLock<Result<Checker, String>>,
 }
 
 #[derive(Debug, Default)]
 struct Node {
-    /// [`Check::Unevaluated`] comes last.
     keywords: Vec<Keyword>,
     has_default: bool,
 }
@@ -75,11 +91,12 @@ struct Keyword {
 #[derive(Debug, PartialEq)]
 enum Check {
     Type(Types),
-    Enum(Vec<Value>),
+    /// By their texts.
+    Enum(BTreeMap<String, Value>),
     /// On a number, or on the size of another value.
     Bound(Bound),
-    MultipleOf(f64),
-    Pattern(Pattern),
+    MultipleOf(Number),
+    Pattern(Arc<Pattern>),
     Unique,
     /// The children are those of the first items, and last that of all further ones.
     Items,
@@ -90,7 +107,7 @@ enum Check {
     /// The children are those of the sorted names, of the patterns, and last that of all others.
     Properties {
         names: Vec<String>,
-        patterns: Vec<Pattern>,
+        patterns: Vec<Arc<Pattern>>,
     },
     PropertyNames,
     Required(Vec<String>),
@@ -103,32 +120,24 @@ enum Check {
     /// The children are `if`, `then` and `else`.
     If,
     Unevaluated,
+    /// One of the children must hold, depending on the path to this node.
+    Dynamic,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq)]
-struct Bound {
-    limit: f64,
-    is_lower: bool,
-    is_exclusive: bool,
-}
-
-#[derive(Debug)]
-struct Pattern {
-    text: String,
-    /// `None` if it needs look-around or Unicode classes. It is then not checked.
-    regex: Option<Regex>,
-}
-
-impl PartialEq for Pattern {
-    fn eq(&self, other: &Pattern) -> bool {
-        self.text == other.text
+impl Keyword {
+    /// The work of one look at it.
+    fn size(&self) -> usize {
+        match &self.check {
+            Check::Required(names) => names.len(),
+            Check::Enum(values) => values.len(),
+            _ => self.children.len(),
+        }
     }
-}
 
-impl Bound {
-    fn admits(self, number: f64) -> bool {
-        let is_inside = if self.is_lower { number > self.limit } else { number < self.limit };
-        is_inside || (number == self.limit && !self.is_exclusive)
+    /// Whether its children apply to the same value.
+    fn is_in_place(&self) -> bool {
+        use Check::{AllOf, AnyOf, Dependent, Dynamic, If, Not, OneOf};
+        matches!(self.check, AllOf | AnyOf | OneOf | Not | If | Dependent(_) | Dynamic)
     }
 }
 
@@ -185,9 +194,4 @@ fn type_names(mut types: Types) -> String {
         }
     }
     if names.is_empty() { "no value".into() } else { names.join(" or ") }
-}
-
-fn is_multiple(number: f64, factor: f64) -> bool {
-    let quotient = number / factor;
-    (quotient - quotient.round()).abs() <= quotient.abs() * 4.0 * f64::EPSILON
 }

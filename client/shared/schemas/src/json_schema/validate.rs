@@ -1,273 +1,186 @@
-//! Validates JSON within a limit on the work. `format` is not checked.
+//! Validates records with the `jsonschema` library. `format` and `content…` are not checked.
 
-use std::collections::{BTreeSet, HashSet};
+use std::sync::Arc;
 
-use serde_json::{Map, Value};
+use jsonschema::error::ValidationErrorKind as Kind;
+use jsonschema::json::{Array, JsonText, JsonTextNode, Node, Object};
+use jsonschema::paths::LocationSegment;
+use jsonschema::{Draft, Registry, Retrieve, Uri, ValidationError, Validator};
+use percent_encoding::percent_decode_str;
+use serde_json::Value;
 
-use super::{
-    Check, Keyword, NOTHING, NodeId, Pattern, Schema, is_multiple, type_names, type_of,
-    unify_numbers,
-};
-use crate::limits::{DEPTH, RECORD_SIZE, quoted};
+use super::instance::Exact;
+use super::spelling::{BASE, respelled};
+use super::{Schema, budget, pattern};
+use crate::limits::{CHAIN_LENGTH, JSON_DEPTH, PATTERNS_SIZE, RECORD_SIZE, quoted};
 use crate::violation::{Checked, Violation};
 
-/// The steps that any record may take, and those for each of its bytes.
-const BASE_STEPS: usize = 20_000;
-const STEPS_PER_BYTE: usize = 32;
+/// Most steps of a verdict, and those that each byte of the record adds. A usual schema needs
+/// less than one for each byte.
+const VERDICT_STEPS: u64 = 10_000_000;
+const STEPS_PER_BYTE: u64 = 100;
 
-pub(super) struct Validator<'a> {
-    schema: &'a Schema,
-    /// If it is 0, the verdict has no meaning.
-    pub(super) steps_left: usize,
-    /// Whether the verdict depends on a pattern that is not checked.
-    pub(super) has_guessed: bool,
-    depth: usize,
-    /// The indexes of the current value's members or items that a keyword has covered.
-    evaluated: Vec<usize>,
+/// Most steps of finding the reason, each of which may allocate an error.
+const REASON_STEPS: u64 = 200_000;
+
+/// Most characters of the library's message, which may quote a whole schema.
+const MESSAGE_LENGTH: usize = 300;
+
+/// Most schemas that the library applies within each other, which it does on the stack.
+const STACK_DEPTH: usize = 512;
+
+pub(super) struct Checker {
+    validator: Validator<Exact>,
+    patterns_size: usize,
 }
+
+/// The references by their names.
+#[derive(Clone, Debug)]
+pub(super) struct Referenced(pub(super) Arc<[(String, Value)]>);
 
 impl Schema {
     pub(crate) fn check(&self, data: &[u8]) -> Checked {
         if data.len() > RECORD_SIZE {
             return Err(Violation::new("the JSON exceeds 8 MiB"));
         }
-        let parsed = serde_json::from_slice(data);
-        let mut value = parsed.map_err(|error| Violation::new(format!("invalid JSON: {error}")))?;
-        unify_numbers(&mut value);
-        let mut validator = Validator::new(self, BASE_STEPS + STEPS_PER_BYTE * data.len());
-        let checked = validator.validate(self.root, &value);
-        if validator.steps_left == 0 { Err(too_complex()) } else { checked }
-    }
-}
-
-impl<'a> Validator<'a> {
-    pub(super) fn new(schema: &'a Schema, steps_left: usize) -> Validator<'a> {
-        Validator { schema, steps_left, has_guessed: false, depth: 0, evaluated: Vec::new() }
-    }
-
-    pub(super) fn validate(&mut self, id: NodeId, value: &Value) -> Checked {
-        let keywords = &self.schema.nodes[id].keywords;
-        self.spend(if self.depth < DEPTH { 1 + keywords.len() } else { usize::MAX })?;
-        let start = self.evaluated.len();
-        let own_type = type_of(value);
-        self.depth += 1;
-        let mut applying = keywords.iter().filter(|keyword| keyword.applies_to & own_type != 0);
-        let checked = applying.try_for_each(|keyword| self.apply(keyword, value, start));
-        self.depth -= 1;
-        if checked.is_err() {
-            self.evaluated.truncate(start);
+        let validator = &self.checker().map_err(Violation::new)?.validator;
+        let parsed = JsonText::parse(data);
+        let document = parsed.map_err(|error| Violation::new(format!("invalid JSON: {error}")))?;
+        let max_depth = STACK_DEPTH / self.chain_length;
+        if max_depth < JSON_DEPTH && is_deeper(document.root(), max_depth) {
+            return Err(Violation::new(format!(
+                "the record is nested more than {max_depth} levels deep"
+            )));
         }
-        checked
-    }
-
-    /// As [`Validator::validate`], but what it covers does not count as evaluated.
-    fn validate_apart(&mut self, id: NodeId, value: &Value) -> Checked {
-        let start = self.evaluated.len();
-        let checked = self.validate(id, value);
-        self.evaluated.truncate(start);
-        checked
-    }
-
-    fn apply(&mut self, keyword: &Keyword, value: &Value, start: usize) -> Checked {
-        let children = &keyword.children;
-        match (&keyword.check, value) {
-            (Check::AllOf, _) => children.iter().try_for_each(|child| self.validate(*child, value)),
-            (Check::AnyOf | Check::OneOf, _) => self.apply_branches(keyword, value),
-            (Check::Not, _) => match self.validate_apart(children[0], value) {
-                Ok(()) => Err(Violation::new("the value fits the schema of \"not\"")),
-                Err(_) => Ok(()),
-            },
-            (Check::If, _) => {
-                let holds = self.validate(children[0], value).is_ok();
-                self.validate(children[if holds { 1 } else { 2 }], value)
+        let root = Exact(document.root());
+        let step_count = VERDICT_STEPS + STEPS_PER_BYTE * data.len() as u64;
+        match budget::within(step_count, || validator.is_valid(root)) {
+            Some(true) => Ok(()),
+            Some(false) => {
+                let explain = || validator.validate(root).map_err(|error| violation_of(&error));
+                let reason = budget::within(REASON_STEPS, explain).and_then(Result::err);
+                Err(reason.unwrap_or_else(|| Violation::new("the value is not valid")))
             }
-            (Check::Dependent(name), _) if value.get(name).is_some() => {
-                self.validate(children[0], value)
-            }
-            (Check::Items, Value::Array(items)) => self.apply_items(keyword, items),
-            (Check::Contains { least, most }, Value::Array(items)) => {
-                self.apply_contains(children[0], items, *least..=*most)
-            }
-            (Check::Properties { .. }, Value::Object(members)) => {
-                self.apply_properties(keyword, members)
-            }
-            (Check::PropertyNames, Value::Object(members)) => members.keys().try_for_each(|name| {
-                self.validate(children[0], &name.as_str().into())
-                    .map_err(|inner| inner.in_field(name))
-            }),
-            (Check::Unevaluated, _) => self.apply_unevaluated(children[0], value, start),
-            _ => self.apply_simple(keyword, value),
+            None => Err(Violation::new(format!("the check takes more than {step_count} steps"))),
         }
     }
 
-    /// The keywords that have no children.
-    #[inline(never)]
-    fn apply_simple(&mut self, keyword: &Keyword, value: &Value) -> Checked {
-        let fault = match (&keyword.check, value) {
-            (Check::Type(types), _) => (types & type_of(value) == 0).then(|| {
-                format!("expected {}, found {}", type_names(*types), type_names(type_of(value)))
-            }),
-            (Check::Enum(values), _) => {
-                self.spend(values.len() / 16)?;
-                (!values.contains(value))
-                    .then(|| format!("the value is not allowed by \"{}\"", keyword.name))
-            }
-            (Check::Bound(bound), _) => {
-                self.spend(value.as_str().map_or(0, |text| text.len() / 256))?;
-                (!bound.admits(measure(value)))
-                    .then(|| format!("the value breaks \"{}\": {}", keyword.name, bound.limit))
-            }
-            (Check::MultipleOf(factor), _) => (!is_multiple(measure(value), *factor))
-                .then(|| format!("the value is not a multiple of {factor}")),
-            (Check::Pattern(pattern), Value::String(text)) => (self.matches(pattern, text)?
-                == Some(false))
-            .then(|| format!("the value does not match {}", quoted(&pattern.text))),
-            (Check::Unique, Value::Array(items)) => {
-                self.spend(size_of_tree(value))?;
-                (HashSet::<&Value>::from_iter(items).len() < items.len())
-                    .then(|| "the items are not unique".into())
-            }
-            (Check::Required(names), Value::Object(members)) => {
-                self.spend(names.len())?;
-                let missing = names.iter().find(|name| !members.contains_key(*name));
-                missing.map(|name| format!("the required property {} is missing", quoted(name)))
-            }
-            _ => None,
-        };
-        fault.map_or(Ok(()), |reason| Err(Violation::new(reason)))
+    /// The bytes that its compiled patterns may take, or why it cannot check records.
+    pub(crate) fn patterns_size(&self) -> Result<usize, String> {
+        self.checker().map(|checker| checker.patterns_size)
     }
 
-    /// If no branch fits, the one that got furthest into the value explains why.
-    fn apply_branches(&mut self, keyword: &Keyword, value: &Value) -> Checked {
-        let mut count = 0;
-        let mut nearest: Option<Violation> = None;
-        for child in &keyword.children {
-            self.spend(1)?;
-            match self.validate(*child, value) {
-                Ok(()) => count += 1,
-                Err(violation)
-                    if violation.depth() > nearest.as_ref().map_or(0, Violation::depth) =>
-                {
-                    nearest = Some(violation);
-                }
-                Err(_) => {}
-            }
-        }
-        let unfit = |what| Violation::new(format!("the value fits {what} of \"{}\"", keyword.name));
-        match count {
-            0 => Err(nearest.unwrap_or_else(|| unfit("no branch"))),
-            2.. if keyword.check == Check::OneOf => Err(unfit("several branches")),
-            _ => Ok(()),
-        }
+    fn checker(&self) -> Result<&Checker, String> {
+        let checker = self.checker.get_or_init(|| self.new_checker());
+        checker.as_ref().map_err(|reason| format!("the schema cannot be checked: {reason}"))
     }
 
-    fn apply_items(&mut self, keyword: &Keyword, items: &[Value]) -> Checked {
-        let last = keyword.children.len() - 1;
-        let count = if keyword.name == "items" { items.len() } else { last };
-        for (index, item) in items.iter().enumerate().take(count) {
-            let checked = self.validate_apart(keyword.children[index.min(last)], item);
-            checked.map_err(|inner| inner.in_item(index))?;
-            self.evaluated.push(index);
+    fn new_checker(&self) -> Result<Checker, String> {
+        if self.chain_length > CHAIN_LENGTH {
+            return Err(format!(
+                "it applies a chain of more than {CHAIN_LENGTH} schemas to one value"
+            ));
         }
-        Ok(())
-    }
-
-    fn apply_contains(
-        &mut self,
-        child: NodeId,
-        items: &[Value],
-        allowed: std::ops::RangeInclusive<usize>,
-    ) -> Checked {
-        let start = self.evaluated.len();
-        for (index, item) in items.iter().enumerate() {
-            self.spend(1)?;
-            if self.validate_apart(child, item).is_ok() {
-                self.evaluated.push(index);
-            }
-        }
-        match self.evaluated.len() - start {
-            count if allowed.contains(&count) => Ok(()),
-            count => Err(Violation::new(format!("{count} items fit the schema of \"contains\""))),
-        }
-    }
-
-    fn apply_properties(&mut self, keyword: &Keyword, members: &Map<String, Value>) -> Checked {
-        let Check::Properties { names, patterns } = &keyword.check else { return Ok(()) };
-        let children = &keyword.children;
-        for (index, (name, value)) in members.iter().enumerate() {
-            self.spend(1)?;
-            let mut applying: Vec<NodeId> = Vec::new();
-            let mut is_known = false;
-            for (pattern, child) in patterns.iter().zip(&children[names.len()..]) {
-                let matches = self.matches(pattern, name)?;
-                is_known |= matches != Some(false);
-                applying.extend((matches == Some(true)).then_some(child));
-            }
-            let named = names.binary_search(name).ok().map(|place| children[place]);
-            let is_additional =
-                keyword.name == "additionalProperties" && !is_known && named.is_none();
-            let own = named.or(is_additional.then(|| children[children.len() - 1]));
-            for child in own.into_iter().chain(applying) {
-                let checked = match child {
-                    NOTHING => Err(Violation::new("the schema does not allow this property")),
-                    _ => self.validate_apart(child, value),
-                };
-                checked.map_err(|inner| inner.in_field(name))?;
-            }
-            self.evaluated.extend((is_known || own.is_some()).then_some(index));
-        }
-        Ok(())
-    }
-
-    fn apply_unevaluated(&mut self, child: NodeId, value: &Value, start: usize) -> Checked {
-        self.spend(self.evaluated.len() - start)?;
-        let evaluated = BTreeSet::from_iter(self.evaluated[start..].iter().copied());
-        let members =
-            value.as_object().into_iter().flatten().map(|(name, value)| (Some(name), value));
-        let items = value.as_array().into_iter().flatten().map(|item| (None, item));
-        for (index, (name, inner)) in
-            members.chain(items).enumerate().filter(|(index, _)| !evaluated.contains(index))
-        {
-            self.validate_apart(child, inner).map_err(|inner| match name {
-                Some(name) => inner.in_field(name),
-                None => inner.in_item(index),
+        let mut patterns_size = 0;
+        // The meta-schemas that the library has built in have small patterns of their own.
+        let mut largest_size = pattern::SIZES[0];
+        for pattern in &self.patterns {
+            let size = pattern.size().ok_or_else(|| {
+                format!("the pattern {} is invalid, or too large", quoted(&pattern.text))
             })?;
-            self.evaluated.push(index);
+            // It is compiled once for comparisons, and once for records.
+            patterns_size += 2 * size;
+            largest_size = largest_size.max(size);
+            if patterns_size > PATTERNS_SIZE {
+                return Err("it has too many patterns, or too large ones".into());
+            }
         }
-        Ok(())
-    }
-
-    /// `None` for a pattern that is not checked.
-    fn matches(&mut self, pattern: &Pattern, text: &str) -> Checked<Option<bool>> {
-        self.spend(1 + text.len() * (1 + pattern.text.len() / 32))?;
-        self.has_guessed |= pattern.regex.is_none();
-        Ok(pattern.regex.as_ref().map(|regex| regex.is_match(text)))
-    }
-
-    fn spend(&mut self, steps: usize) -> Checked {
-        self.steps_left = self.steps_left.saturating_sub(steps);
-        if self.steps_left == 0 { Err(too_complex()) } else { Ok(()) }
-    }
-}
-
-/// What a bound applies to.
-fn measure(value: &Value) -> f64 {
-    match value {
-        Value::String(text) => text.chars().count() as f64,
-        Value::Array(items) => items.len() as f64,
-        Value::Object(members) => members.len() as f64,
-        _ => value.as_f64().unwrap_or_default(),
+        let named = self.referenced.0.iter().filter_map(|(name, value)| {
+            let base = Uri::parse(BASE).ok()?;
+            Some((
+                jsonschema::uri::resolve_against(&base, name).ok()?.to_string(),
+                respelled(value),
+            ))
+        });
+        let draft = draft_of(&self.value);
+        let registry = Registry::new().draft(draft).retriever(self.referenced.clone());
+        let registry = registry.extend(named).and_then(|registry| registry.prepare());
+        let registry = registry.map_err(|error| shortened(&error))?;
+        let options = pattern::options(largest_size)
+            .with_registry(&registry)
+            .with_retriever(self.referenced.clone())
+            .without_content_media_type_support("application/json")
+            .without_content_encoding_support("base64");
+        let is_described = self.referenced.0.iter().any(|(name, _)| self.value["$schema"] == *name);
+        let options = if is_described { options } else { options.with_draft(draft) };
+        let validator = options.build(&respelled(&self.value));
+        let validator = validator.map_err(|error| violation_of(&error).to_string())?;
+        Ok(Checker { validator, patterns_size })
     }
 }
 
-fn size_of_tree(value: &Value) -> usize {
-    match value {
-        Value::Array(items) => 1 + items.iter().map(size_of_tree).sum::<usize>(),
-        Value::Object(members) => 1 + members.values().map(size_of_tree).sum::<usize>(),
-        _ => 1 + value.as_str().map_or(0, |text| text.len() / 64),
+/// A `$ref` also finds a reference by the end of its URI, whatever `$id` it stands under. Parsing
+/// has rejected a schema that needs any other document.
+impl Retrieve for Referenced {
+    fn retrieve(
+        &self,
+        uri: &Uri<String>,
+    ) -> Result<Value, Box<dyn std::error::Error + Send + Sync>> {
+        let uri = percent_decode_str(uri.as_str()).decode_utf8_lossy();
+        let ending = |name: &str| format!("/{}", name.trim_start_matches(['.', '/']));
+        let found = self.0.iter().filter(|(name, _)| uri == *name || uri.ends_with(&ending(name)));
+        Ok(found
+            .max_by_key(|(name, _)| name.len())
+            .map_or(false.into(), |found| respelled(&found.1)))
     }
 }
 
-fn too_complex() -> Violation {
-    Violation::new("checking the record takes too many steps, or is nested too deeply")
+impl std::fmt::Debug for Checker {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Checker").finish_non_exhaustive()
+    }
+}
+
+fn is_deeper(node: JsonTextNode<'_>, depth: usize) -> bool {
+    let members = node.as_object().map(|object| object.members().map(|member| member.1));
+    let items = node.as_array().map(|array| array.elements());
+    let mut inner = members.into_iter().flatten().chain(items.into_iter().flatten());
+    inner.any(|inner| depth == 0 || is_deeper(inner, depth - 1))
+}
+
+/// Schemas spell the URI of their draft in many ways.
+fn draft_of(schema: &Value) -> Draft {
+    let drafts = [
+        ("draft-04", Draft::Draft4),
+        ("draft-06", Draft::Draft6),
+        ("2019-09", Draft::Draft201909),
+        ("2020-12", Draft::Draft202012),
+    ];
+    let uri = schema["$schema"].as_str().unwrap_or_default();
+    drafts.into_iter().find(|(name, _)| uri.contains(name)).map_or(Draft::Draft7, |found| found.1)
+}
+
+/// If no branch fits, the one that got furthest into the value explains why. Messages are logged,
+/// so they have no value of the record.
+fn violation_of(error: &ValidationError<'_>) -> Violation {
+    let depth = |error: &ValidationError<'_>| error.instance_path().segments().count();
+    if let Kind::AnyOf { context } | Kind::OneOfNotValid { context } = error.kind()
+        && let Some(nearest) = context.iter().flatten().rev().max_by_key(|inner| depth(inner))
+        && depth(nearest) > depth(error)
+    {
+        return violation_of(nearest);
+    }
+    let violation = Violation::new(shortened(&error.masked_with("the value")));
+    error.instance_path().iter().rev().fold(violation, |inner, step| match step {
+        LocationSegment::Property(name) => inner.in_field(&name),
+        LocationSegment::Index(index) => inner.in_item(index),
+    })
+}
+
+fn shortened(message: &impl ToString) -> String {
+    let message = message.to_string();
+    match message.char_indices().nth(MESSAGE_LENGTH) {
+        Some((end, _)) => format!("{}…", &message[..end]),
+        None => message,
+    }
 }

@@ -162,7 +162,12 @@ fn encoding_of(field: &FieldDescriptor) -> String {
         Kind::Double => "double".into(),
         // Its entries are named after the field, which may be renamed.
         Kind::Message(_) if field.is_map() => "map".into(),
-        Kind::Message(message) if field.is_group() => format!("group {}", message.full_name()),
-        Kind::Message(message) => format!("message {}", message.full_name()),
+        Kind::Message(message) if field.is_group() => format!("group {}", local_name(&message)),
+        Kind::Message(message) => format!("message {}", local_name(&message)),
     }
+}
+
+/// A message may move to another package, since its fields are compared too.
+fn local_name(message: &MessageDescriptor) -> &str {
+    message.full_name()[message.package_name().len()..].trim_start_matches('.')
 }

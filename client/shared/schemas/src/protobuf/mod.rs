@@ -3,7 +3,9 @@
 mod built_in;
 mod check;
 mod compare;
-mod decode;
+mod json;
+mod lenient;
+mod packed;
 mod print;
 mod shape;
 
@@ -13,11 +15,14 @@ use std::panic::catch_unwind;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use prost_reflect::prost::Message;
 use prost_reflect::prost::encoding::{
-    DecodeContext, decode_key, decode_varint, encode_varint, skip_field, string,
+    DecodeContext, decode_key, decode_varint, skip_field, string,
 };
 use prost_reflect::prost_types::FileDescriptorProto;
-use prost_reflect::{DescriptorPool, DynamicMessage, FileDescriptor, MessageDescriptor};
+use prost_reflect::{
+    DescriptorPool, DynamicMessage, FileDescriptor, MessageDescriptor, ReflectMessage,
+};
 
+use self::lenient::{Adapter, Undefined};
 use crate::limits::quoted;
 use crate::{ParseError, Source};
 
@@ -35,7 +40,11 @@ pub(crate) struct Schema {
     file: FileDescriptor,
     /// How many of the file's imports are its own. The others come from public imports.
     import_count: usize,
-    has_edition: bool,
+    /// As the text has it. The library may have been given proto2 instead.
+    syntax: String,
+    undefined: Undefined,
+    has_any: bool,
+    has_maps: bool,
     /// The numbers of the required fields of each message that has any.
     required: BTreeMap<String, Vec<u32>>,
 }
@@ -43,9 +52,8 @@ pub(crate) struct Schema {
 /// One file before its names are resolved.
 struct File {
     proto: FileDescriptorProto,
-    /// A descriptor's bytes, which alone have the values of its custom options.
-    encoded: Option<Vec<u8>>,
-    has_edition: bool,
+    /// The same with the values of its custom options.
+    whole: DynamicMessage,
 }
 
 struct Compiler<'a> {
@@ -67,9 +75,11 @@ impl Schema {
             Compiler { pool: DescriptorPool::new(), references, importing: Vec::new() };
         let root = File::read(ROOT, text)?;
         let import_count = root.proto.dependency.len();
-        let has_edition = root.has_edition;
-        compiler.add(root)?;
-        if compiler.pool.get_message_by_name("google.protobuf.Any").is_some() {
+        let syntax =
+            Some(root.proto.syntax()).filter(|it| !it.is_empty()).unwrap_or("proto2").into();
+        let undefined = compiler.add(root)?;
+        let has_any = compiler.pool.get_message_by_name(packed::ANY).is_some();
+        if has_any {
             // A file of the user's may define the same names.
             built_in::PACKED.iter().for_each(|name| drop(compiler.import(name)));
         }
@@ -82,46 +92,27 @@ impl Schema {
             }
         }
         let file = compiler.pool.get_file_by_name(ROOT).ok_or("the schema is empty".to_owned())?;
-        Ok(Schema { file, import_count, has_edition, required })
+        let has_maps = compiler.pool.all_messages().any(|message| message.is_map_entry());
+        Ok(Schema { file, import_count, syntax, undefined, has_any, has_maps, required })
     }
 
     pub(crate) fn check_registrable(&self) -> Result<(), String> {
-        match self.has_edition {
-            true => Err(NO_EDITIONS.into()),
-            false => Ok(()),
+        match &*self.syntax {
+            "proto2" | "proto3" => Ok(()),
+            _ => Err(NO_EDITIONS.into()),
         }
     }
 
     pub(crate) fn serialized(&self) -> String {
-        BASE64_STANDARD.encode(without_positions(&self.file.encode_to_vec()))
+        let mut encoded = without_positions(&self.file.encode_to_vec());
+        if self.syntax == "proto3" && self.file.file_descriptor_proto().syntax() != "proto3" {
+            string::encode(SYNTAX, &self.syntax, &mut encoded);
+        }
+        BASE64_STANDARD.encode(encoded)
     }
 
     pub(crate) fn message_name(&self, mut data: &[u8]) -> Option<String> {
         Some(self.take_message_type(&mut data).ok()?.full_name().into())
-    }
-
-    pub(crate) fn encode(&self, json: &str, name: Option<&str>) -> Result<Vec<u8>, String> {
-        let pool = self.file.parent_pool();
-        let descriptor = match name {
-            None => self.file.messages().next().ok_or("the schema has no message")?,
-            Some(name) => [format!("{}.{name}", self.file.package_name()), name.into()]
-                .iter()
-                .filter_map(|full| pool.get_message_by_name(full))
-                .find(|message| message.parent_file() == self.file)
-                .ok_or_else(|| format!("the schema has no message {}", quoted(name)))?,
-        };
-        let mut data = Vec::new();
-        // A path alternates between the number of a descriptor's field and an index in it.
-        let indexes: Vec<i32> = descriptor.path().iter().copied().skip(1).step_by(2).collect();
-        let indexes = if indexes == [0] { &[][..] } else { &indexes };
-        encode_varint(2 * indexes.len() as u64, &mut data);
-        indexes.iter().for_each(|index| encode_varint(2 * *index as u64, &mut data));
-        let mut parser = serde_json::Deserializer::from_str(json);
-        let message = DynamicMessage::deserialize(descriptor, &mut parser);
-        let message = message.and_then(|message| parser.end().map(|()| message));
-        data.extend(message.map_err(|error| error.to_string())?.encode_to_vec());
-        self.check(&data).map_err(|violation| violation.to_string())?;
-        Ok(data)
     }
 
     /// Takes the indexes that lead to a nested message type. None at all stand for the first type.
@@ -173,37 +164,37 @@ impl File {
             })?;
             proto.source_code_info.take_if(|_| text.len() > shape::POSITIONED_SIZE);
             shape::check(&proto)?;
-            return Ok(File { proto, encoded: None, has_edition: false });
+            return File::new(&proto.encode_to_vec(), proto);
         };
         string::encode(NAME, &name.into(), &mut encoded);
         let proto = FileDescriptorProto::decode(&*encoded);
         let proto =
             proto.or(Err("the schema is neither .proto text nor a file descriptor in base64"))?;
         shape::check(&proto)?;
-        // The fields of an edition have presence, as those of proto2 do.
-        let has_edition = !["", "proto2", "proto3"].contains(&proto.syntax());
-        if has_edition {
-            string::encode(SYNTAX, &"proto2".into(), &mut encoded);
-        }
-        Ok(File { proto, encoded: Some(without_positions(&encoded)), has_edition })
+        File::new(&without_positions(&encoded), proto)
+    }
+
+    fn new(encoded: &[u8], proto: FileDescriptorProto) -> Result<File, String> {
+        let whole = DynamicMessage::decode(proto.descriptor(), encoded);
+        Ok(File { whole: whole.map_err(|error| error.to_string())?, proto })
     }
 
     fn add_to(
-        &self,
+        mut self,
         pool: &mut DescriptorPool,
         more_imports: BTreeSet<String>,
-    ) -> Result<(), String> {
-        let added = match self.encoded.clone() {
-            Some(mut encoded) => {
-                more_imports.iter().for_each(|name| string::encode(DEPENDENCY, name, &mut encoded));
-                pool.decode_file_descriptor_proto(&*encoded)
-            }
-            None => {
-                let mut proto = self.proto.clone();
-                proto.dependency.extend(more_imports);
-                pool.add_file_descriptor_proto(proto)
-            }
-        };
+    ) -> Result<Undefined, String> {
+        let direct = self.proto.dependency.iter().chain(&more_imports);
+        let mut imports = Vec::from_iter(direct.filter_map(|name| pool.get_file_by_name(name)));
+        imports.extend(Vec::from_iter(imports.iter().flat_map(|it| it.public_dependencies())));
+        let adapter = Adapter::run(&mut self.whole, &self.proto, &imports);
+        let mut encoded = self.whole.encode_to_vec();
+        // The fields of an edition have presence, as those of proto2 do.
+        if adapter.has_similar_names || !["", "proto2", "proto3"].contains(&self.proto.syntax()) {
+            string::encode(SYNTAX, &"proto2".into(), &mut encoded);
+        }
+        more_imports.iter().for_each(|name| string::encode(DEPENDENCY, name, &mut encoded));
+        let added = pool.decode_file_descriptor_proto(&*encoded).map(|()| adapter.undefined);
         added.map_err(|error| {
             let file = Some(self.proto.name()).filter(|name| *name != ROOT);
             let file = file.map(|name| format!("{name}: ")).unwrap_or_default();
@@ -223,7 +214,7 @@ impl Compiler<'_> {
         }
         if let Some(known) = DescriptorPool::global().get_file_by_name(name) {
             let proto = known.file_descriptor_proto().clone();
-            return self.add(File { proto, encoded: None, has_edition: false });
+            return self.add(File::new(&proto.encode_to_vec(), proto)?).map(drop);
         }
         let referenced = self.references.iter().find(|source| source.name == name);
         let text = referenced.map(|source| source.text.clone()).or_else(|| built_in::text(name));
@@ -231,10 +222,10 @@ impl Compiler<'_> {
             message: format!("the import {} is unknown; add a reference to it", quoted(name)),
             missing: Some(name.into()),
         })?;
-        self.add(File::read(name, &text)?)
+        self.add(File::read(name, &text)?).map(drop)
     }
 
-    fn add(&mut self, file: File) -> Result<(), ParseError> {
+    fn add(&mut self, file: File) -> Result<Undefined, ParseError> {
         self.importing.push(file.proto.name().into());
         file.proto.dependency.iter().try_for_each(|name| self.import(name))?;
         self.importing.pop();

@@ -9,12 +9,13 @@ use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 use prost_reflect::text_format::FormatOptions;
 use prost_reflect::{
     DynamicMessage, EnumDescriptor, ExtensionDescriptor, FieldDescriptor, Kind, MessageDescriptor,
-    OneofDescriptor, ServiceDescriptor, Syntax, Value,
+    OneofDescriptor, ServiceDescriptor, Value,
 };
 
 use super::Schema;
 
-struct Printer {
+struct Printer<'a> {
+    schema: &'a Schema,
     text: String,
     indent: usize,
     is_proto3: bool,
@@ -25,24 +26,15 @@ struct Printer {
 struct Member {
     proto: FieldDescriptorProto,
     kind: Kind,
-    options: DynamicMessage,
-}
-
-impl From<&FieldDescriptor> for Member {
-    fn from(field: &FieldDescriptor) -> Member {
-        Member {
-            proto: field.field_descriptor_proto().clone(),
-            kind: field.kind(),
-            options: field.options(),
-        }
-    }
+    options: Vec<String>,
 }
 
 impl Schema {
     pub(crate) fn print(&self, is_normalized: bool) -> String {
         let file = &self.file;
-        let is_proto3 = file.syntax() == Syntax::Proto3;
-        let mut out = Printer { text: String::new(), indent: 0, is_proto3, is_normalized };
+        let is_proto3 = self.syntax == "proto3";
+        let mut out =
+            Printer { schema: self, text: String::new(), indent: 0, is_proto3, is_normalized };
         out.line(format!("syntax = \"proto{}\";", if is_proto3 { 3 } else { 2 }));
         if !file.package_name().is_empty() {
             out.line(format!("package {};", file.package_name()));
@@ -55,7 +47,7 @@ impl Schema {
         for import in out.ordered(imports, String::clone) {
             out.line(import);
         }
-        out.option_lines(&file.options());
+        out.option_lines(&file.options(), &[]);
         let groups = groups_of(file.extensions().map(|field| (field.is_group(), field.kind())));
         for message in file.messages().filter(|message| !groups.contains(message.full_name())) {
             out.line("");
@@ -71,12 +63,12 @@ impl Schema {
     }
 }
 
-impl Printer {
+impl Printer<'_> {
     fn line(&mut self, text: impl AsRef<str>) {
         self.text.extend(std::iter::repeat_n("  ", self.indent).chain([text.as_ref(), "\n"]));
     }
 
-    fn block(&mut self, head: String, body: impl FnOnce(&mut Printer)) {
+    fn block(&mut self, head: String, body: impl FnOnce(&mut Self)) {
         self.line(head + " {");
         self.indent += 1;
         body(self);
@@ -92,8 +84,39 @@ impl Printer {
         items
     }
 
-    fn option_lines(&mut self, options: &DynamicMessage) {
-        assignments(options).iter().for_each(|option| self.line(format!("option {option};")));
+    fn option_lines(&mut self, options: &DynamicMessage, path: &[i32]) {
+        for option in self.assignments(options, path) {
+            self.line(format!("option {option};"));
+        }
+    }
+
+    /// `NAME = VALUE` for each option, in the order of their numbers. The undefined ones are last.
+    fn assignments(&self, options: &DynamicMessage, path: &[i32]) -> Vec<String> {
+        let own = options.fields().filter(|(field, _)| field.name() != "uninterpreted_option");
+        let own = own.map(|(field, value)| (field.name().to_owned(), field.kind(), value));
+        let custom = options
+            .extensions()
+            .map(|(field, value)| (self.option_name(field.full_name()), field.kind(), value));
+        let mut all = Vec::new();
+        for (name, kind, value) in own.chain(custom) {
+            let values = value.as_list().unwrap_or(std::slice::from_ref(value));
+            all.extend(values.iter().map(|value| format!("{name} = {}", constant(value, &kind))));
+        }
+        all.extend(self.schema.undefined.get(path).into_iter().flatten().cloned());
+        all
+    }
+
+    /// `protoc` would take the name's first part for the part of the package that is spelled so.
+    fn option_name(&self, full_name: &str) -> String {
+        let mut inner_parts = self.schema.file.package_name().split('.').skip(1);
+        let is_hidden = inner_parts.any(|part| full_name.split('.').next() == Some(part));
+        format!("({}{full_name})", if is_hidden { "." } else { "" })
+    }
+
+    fn field(&mut self, field: &FieldDescriptor, is_in_oneof: bool) {
+        let proto = field.field_descriptor_proto().clone();
+        let options = self.assignments(&field.options(), field.path());
+        self.member(&Member { proto, kind: field.kind(), options }, is_in_oneof);
     }
 
     fn message(&mut self, message: &MessageDescriptor) {
@@ -103,14 +126,14 @@ impl Printer {
     /// A map or a group defines a nested message where it stands, so the messages before it in the
     /// descriptor are printed first.
     fn message_body(&mut self, message: &MessageDescriptor) {
-        self.option_lines(&message.options());
+        self.option_lines(&message.options(), message.path());
         let defines = |field: &FieldDescriptor| field.is_map() || field.is_group();
         let of_fields = message.fields().map(|field| (defines(&field), field.kind()));
         let of_extensions =
             message.child_extensions().map(|field| (field.is_group(), field.kind()));
         let implied = groups_of(of_fields.chain(of_extensions));
         let mut children: VecDeque<_> = message.child_messages().collect();
-        let mut print_children = |out: &mut Printer| {
+        let mut print_children = |out: &mut Self| {
             while let Some(child) =
                 children.pop_front().filter(|child| !implied.contains(child.full_name()))
             {
@@ -133,7 +156,7 @@ impl Printer {
                     if defines(&field) {
                         print_children(self);
                     }
-                    self.member(&Member::from(&field), false);
+                    self.field(&field, false);
                 }
             }
         }
@@ -149,9 +172,9 @@ impl Printer {
 
     fn oneof(&mut self, oneof: &OneofDescriptor) {
         self.block(format!("oneof {}", oneof.name()), |out| {
-            out.option_lines(&oneof.options());
+            out.option_lines(&oneof.options(), oneof.path());
             for field in out.ordered(oneof.fields(), FieldDescriptor::number) {
-                out.member(&Member::from(&field), true);
+                out.field(&field, true);
             }
         });
     }
@@ -174,7 +197,7 @@ impl Printer {
         let json_name =
             proto.json_name.as_ref().filter(|name| **name != json_name_of(proto.name()));
         let json_name = json_name.map(|name| format!("json_name = {}", literal(name.as_bytes())));
-        let options = bracketed(default.into_iter().chain(json_name).chain(assignments(options)));
+        let options = bracketed(default.into_iter().chain(json_name).chain(options.clone()));
         let number = proto.number();
         let of = match (kind, entry) {
             (Kind::Message(group), _) if proto.r#type() == Type::Group => {
@@ -192,12 +215,13 @@ impl Printer {
 
     fn enumeration(&mut self, definition: &EnumDescriptor) {
         self.block(format!("enum {}", definition.name()), |out| {
-            out.option_lines(&definition.options());
+            out.option_lines(&definition.options(), definition.path());
             // The first value is the default, so they are never sorted.
             let mut values: Vec<_> = definition.values().collect();
             values.sort_by_key(|value| value.path().last().copied());
             for value in values {
-                let options = bracketed(assignments(&value.options()).into_iter());
+                let options =
+                    bracketed(out.assignments(&value.options(), value.path()).into_iter());
                 out.line(format!("{} = {}{options};", value.name(), value.number()));
             }
             let wide =
@@ -210,7 +234,8 @@ impl Printer {
     fn extensions(&mut self, fields: impl Iterator<Item = ExtensionDescriptor>) {
         for field in fields {
             let proto = field.field_descriptor_proto().clone();
-            let member = Member { proto, kind: field.kind(), options: field.options() };
+            let options = self.assignments(&field.options(), field.path());
+            let member = Member { proto, kind: field.kind(), options };
             let head = format!("extend .{}", field.containing_message().full_name());
             self.block(head, |out| out.member(&member, false));
         }
@@ -222,12 +247,12 @@ impl Printer {
         };
         self.line("");
         self.block(format!("service {}", service.name()), |out| {
-            out.option_lines(&service.options());
+            out.option_lines(&service.options(), service.path());
             for method in service.methods() {
                 let input = argument(method.is_client_streaming(), method.input());
                 let output = argument(method.is_server_streaming(), method.output());
                 let head = format!("rpc {} {input} returns {output}", method.name());
-                out.block(head, |out| out.option_lines(&method.options()));
+                out.block(head, |out| out.option_lines(&method.options(), method.path()));
             }
         });
     }
@@ -262,7 +287,7 @@ fn type_name(kind: &Kind) -> String {
     }
 }
 
-fn json_name_of(name: &str) -> String {
+pub(super) fn json_name_of(name: &str) -> String {
     let mut words = name.split('_');
     let mut joined = words.next().unwrap_or_default().to_owned();
     for mut letters in words.map(str::chars) {
@@ -271,21 +296,6 @@ fn json_name_of(name: &str) -> String {
         );
     }
     joined
-}
-
-/// `NAME = VALUE` for each option, in the order of their numbers.
-fn assignments(options: &DynamicMessage) -> Vec<String> {
-    let own = options.fields().map(|(field, value)| (field.name().to_owned(), field.kind(), value));
-    let custom = options
-        .extensions()
-        .map(|(field, value)| (format!("({})", field.full_name()), field.kind(), value));
-    let mut all = Vec::new();
-    for (name, kind, value) in own.filter(|(name, ..)| name != "uninterpreted_option").chain(custom)
-    {
-        let values = value.as_list().unwrap_or(std::slice::from_ref(value));
-        all.extend(values.iter().map(|value| format!("{name} = {}", constant(value, &kind))));
-    }
-    all
 }
 
 fn constant(value: &Value, kind: &Kind) -> String {
@@ -312,7 +322,7 @@ fn bracketed(options: impl Iterator<Item = String>) -> String {
     if options.is_empty() { String::new() } else { format!(" [{}]", options.join(", ")) }
 }
 
-fn literal(bytes: &[u8]) -> String {
+pub(super) fn literal(bytes: &[u8]) -> String {
     let mut text = String::from('"');
     for chunk in bytes.utf8_chunks() {
         for letter in chunk.valid().chars() {

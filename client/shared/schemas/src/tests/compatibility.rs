@@ -1,9 +1,12 @@
 //! The rules of each format. The verdicts are also compared with Java's Avro and with Python's
 //! `jsonschema`, in `broker/tests/registry/oracles.rs`.
 
+use serde_json::{Map, Value, json};
+
 use super::parsed;
 use crate::Format::{self, Avro, Json, Protobuf};
 use crate::api::Policy;
+use crate::{Schema, Source};
 
 /// The path and the rule of the first reason why `reader` cannot read `writer`, or nothing.
 fn fault(format: Format, reader: &str, writer: &str, policy: Policy) -> String {
@@ -138,4 +141,75 @@ fn lenient_policy_lets_optional_properties_come_and_go_and_the_error_names_it() 
         fault(Json, &with.replace("string", "null"), with, Policy::Lenient),
         "$.a TYPE_CHANGED"
     );
+}
+
+#[test]
+fn json_schema_that_only_allows_more_is_compatible_and_not_the_other_way() {
+    let text = json!({"type": "string"});
+    let closed = |keyword: &str, properties: Value| {
+        let draft = "https://json-schema.org/draft/2020-12/schema";
+        json!({"$schema": draft, "type": "object", "properties": properties, keyword: false})
+    };
+    let object = |properties| closed("additionalProperties", properties);
+    let codes = |count: u32| json!({"enum": Vec::from_iter(0..count)});
+    let titled =
+        json!({"oneOf": Vec::from_iter((0..2000).map(|it| json!({"const": it, "title": "t"})))});
+    let events = |first| json!({"oneOf": [object(first), object(json!({"b": text}))]});
+    let containing = |count: u32| {
+        let mut schema = object(json!({}));
+        schema["type"] = json!("array");
+        schema["contains"] = text.clone();
+        schema["minContains"] = json!(count);
+        schema
+    };
+    for [old, new] in [
+        [json!({"a": codes(3000)}), json!({"a": codes(3000), "b": text})].map(object),
+        [json!({"a": titled}), json!({"a": titled, "b": text})].map(object),
+        [3000, 3001].map(codes),
+        [json!({"a": text}), json!({"a": text, "b": text})]
+            .map(|it| closed("unevaluatedProperties", it)),
+        [2, 1].map(containing),
+        ["number", "integer"].map(|name| json!({"not": {"type": name}})),
+        [json!({"a": text}), json!({"a": text, "c": text})].map(events),
+        [i64::MAX - 1, i64::MAX].map(|limit| json!({"maximum": limit})),
+    ] {
+        let [old, new] = [old, new].map(|schema| schema.to_string());
+        assert_eq!(fault(Json, &new, &old, Policy::Strict), "", "{new:.200}");
+        assert_ne!(fault(Json, &old, &new, Policy::Strict), "", "{new:.200}");
+    }
+}
+
+#[test]
+fn new_property_must_not_make_a_value_fit_two_branches() {
+    let branch = |names: &[&str]| {
+        let properties = Map::from_iter(names.iter().map(|name| ((*name).into(), json!(true))));
+        json!({"type": "object", "properties": properties, "additionalProperties": false})
+    };
+    let [old, new] = [&["a"][..], &["a", "b"]]
+        .map(|names| json!({"oneOf": [branch(names), branch(&["b"])]}).to_string());
+    assert_eq!(fault(Json, &new, &old, Policy::Strict), "$ UNDECIDABLE");
+}
+
+#[test]
+fn dynamic_reference_is_not_compared_as_its_static_target() {
+    let [old, new] = ["number", "string"].map(|name| {
+        let page = json!({"$id": "page", "items": {"$dynamicRef": "#row"},
+            "$defs": {"any": {"$dynamicAnchor": "row"}}});
+        let schema = json!({"$schema": "https://json-schema.org/draft/2020-12/schema", "$ref": "page",
+            "$defs": {"row": {"$dynamicAnchor": "row", "type": name}, "page": page}});
+        schema.to_string()
+    });
+    assert_eq!(fault(Json, &old, &old, Policy::Strict), "");
+    assert_eq!(fault(Json, &new, &old, Policy::Strict), "$[*] UNDECIDABLE");
+}
+
+#[test]
+fn imported_message_may_move_to_another_package_if_its_fields_stay() {
+    let order = |package: &str, of: &str| {
+        let text = format!("package {package}; message Money {{ optional {of} cents = 1; }}");
+        let own = format!(r#"import "m.proto"; message O {{ optional {package}.Money m = 1; }}"#);
+        Schema::new(Protobuf, &own, &[Source { name: "m.proto".into(), text }]).unwrap()
+    };
+    let faults = |of| order("v2", of).incompatibilities(&order("v1", "int64"), Policy::Strict);
+    assert_eq!([faults("int64").len(), faults("string").len()], [0, 1]);
 }

@@ -137,7 +137,7 @@ fn integer_that_looks_like_a_schema_id_is_not_taken_for_json() {
     assert_eq!(id, 1);
     assert!(Schema::parse("JSON", "{}", &[]).unwrap().decode(data).is_err());
     let of_objects = Schema::parse("JSON", r#"{"type": "object"}"#, &[]).unwrap();
-    assert_eq!(of_objects.decode(b"123").unwrap_err(), "expected object, found integer");
+    assert_eq!(of_objects.decode(b"123").unwrap_err(), r#"the value is not of type "object""#);
 }
 
 #[test]

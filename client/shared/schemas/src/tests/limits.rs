@@ -1,6 +1,8 @@
 //! Huge, deep, cyclic and malformed schemas end with an error, on a thread's usual stack.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use prost_reflect::prost::Message;
+use prost_reflect::prost_types::Any;
 
 use super::parsed;
 use crate::Format::{Avro, Json, Protobuf};
@@ -61,12 +63,38 @@ fn deepest_schemas_can_be_printed_and_compared() {
 }
 
 #[test]
-fn json_schema_with_exponential_or_very_long_chains_of_references_ends_at_the_limit() {
-    let doubling = parsed(Json, &definitions(60, r#"{"allOf":[NEXT,NEXT]}"#, "true"));
-    let long = parsed(Json, &definitions(5000, "NEXT", "true"));
-    for schema in [doubling, long] {
-        assert!(schema.check(b"1").unwrap_err().contains("too many steps"));
+fn json_schema_with_exponential_references_is_checked_or_ends_at_the_limit() {
+    for keyword in ["allOf", "anyOf", "oneOf"] {
+        let body = format!(r#"{{"{keyword}":[{{"items":NEXT}},{{"items":NEXT,"minItems":1}}]}}"#);
+        let schema = parsed(Json, &definitions(60, &body, r#"{"type":"string"}"#));
+        let [text, number] = [r#""a""#, "1"].map(|core| nested("[", core, "]", 60));
+        assert_eq!(schema.check(text.as_bytes()).is_ok(), keyword != "oneOf", "{keyword}");
+        assert!(schema.check(number.as_bytes()).is_err(), "{keyword}");
     }
+    let wide = format!(r#"{{"allOf":[{}]}}"#, ["NEXT"; 100].join(","));
+    for last in ["true", r#"{"minimum":0}"#] {
+        let error = parsed(Json, &definitions(14, &wide, last)).check(b"1").unwrap_err();
+        assert!(error.contains("steps"), "{error}");
+    }
+}
+
+#[test]
+fn record_may_be_less_deep_if_each_value_has_a_long_chain_of_references() {
+    let last = r##"{"type":"array","items":{"$ref":"#/$defs/0"}}"##;
+    for (count, depth) in [(1, 127), (15, 16)] {
+        let schema = parsed(Json, &definitions(count, r#"{"anyOf":[NEXT,{"type":"null"}]}"#, last));
+        let check = |core, depth| schema.check(nested("[", core, "]", depth).as_bytes());
+        assert_eq!(check("null", depth), Ok(()));
+        assert!(check("1", depth).unwrap_err().contains("is not valid"));
+        assert!(check("null", depth + 1).is_err());
+    }
+}
+
+#[test]
+fn json_schema_with_very_long_chains_of_references_ends_at_the_limit() {
+    let long = parsed(Json, &definitions(5000, "NEXT", "true"));
+    assert!(long.check_registrable().unwrap_err().contains("a chain of more than 32"));
+    assert!(long.check(b"1").unwrap_err().contains("cannot be checked"));
     let [reader, writer] = ["false", "true"]
         .map(|last| parsed(Json, &definitions(1000, r#"{"anyOf":[{"items":NEXT}]}"#, last)));
     assert_eq!(reader.incompatibilities(&writer, Policy::Strict)[0].rule, Rule::TooComplex);
@@ -87,6 +115,30 @@ fn avro_types_that_take_no_bytes_take_no_time() {
     assert_eq!(schema.check(&[158, 1]), Ok(()));
     assert!(schema.decode(&[158, 1]).unwrap_err().contains("exceeds"));
     assert_eq!(schema.incompatibilities(&schema, Policy::Strict), []);
+}
+
+#[test]
+fn steps_of_an_avro_check_grow_with_the_nesting_of_each_value() {
+    let wrap = |inner, depth| {
+        format!(r#"{{"type":"record","name":"R{depth}","fields":[{{"name":"a","type":{inner}}}]}}"#)
+    };
+    let data = [&[200, 1][..], &[0; 100], &[0]].concat();
+    for (depth, suffices) in [(1, true), (40, false)] {
+        let items = (0..depth).fold(r#""int""#.to_owned(), wrap);
+        let schema = parsed(Avro, &format!(r#"{{"type":"array","items":{items}}}"#));
+        assert_eq!(schema.check_within(&data, &mut 1000), suffices.then_some(Ok(())));
+        assert_eq!(schema.check(&data), Ok(()));
+    }
+}
+
+#[test]
+fn any_within_any_ends_at_the_limit_of_nesting() {
+    let text =
+        r#"import "google/protobuf/any.proto"; message M { optional google.protobuf.Any a = 1; }"#;
+    let pack = |value, _| Any { type_url: "t/google.protobuf.Any".into(), value }.encode_to_vec();
+    let any: Vec<u8> = (0..5000).fold(Vec::new(), pack);
+    let data = [vec![0], any.encode_to_vec()].concat();
+    assert!(parsed(Protobuf, text).decode(&data).unwrap_err().contains("nested more than"));
 }
 
 #[test]

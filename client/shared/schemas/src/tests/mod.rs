@@ -2,6 +2,8 @@ mod compatibility;
 mod decoding;
 mod limits;
 mod printing;
+mod round_trips;
+mod validation;
 
 use crate::{Format, Schema};
 

@@ -46,6 +46,7 @@ fn avro_default_must_fit_its_field_only_in_a_new_schema() {
         r#""type":["null","int"],"default":1"#,
         r#""type":"bytes","default":"\u00ff""#,
         r#""type":"float","default":1"#,
+        r#""type":"double","default":"0.0""#,
     ] {
         assert_eq!(with(field).check_registrable(), Ok(()), "{field}");
     }
@@ -53,11 +54,52 @@ fn avro_default_must_fit_its_field_only_in_a_new_schema() {
         r#""type":"int","default":"1""#,
         r#""type":"string","default":null"#,
         r#""type":"R","default":{}"#,
+        r#""type":"double","default":"none""#,
+        r#""type":["string","null"],"default":{"string":"x"}"#,
     ] {
         assert!(
             with(field).check_registrable().unwrap_err().contains(r#"the field "a" of "R""#),
             "{field}"
         );
+    }
+}
+
+#[test]
+fn new_avro_schema_has_names_that_java_accepts() {
+    let with = |[name, field, symbol]: [&str; 3]| {
+        let of = serde_json::json!({"type": "enum", "name": "E", "symbols": [symbol]});
+        let fields = serde_json::json!([{"name": field, "type": of}]);
+        let text = format!(r#"{{"type":"record","name":"{name}","fields":{fields}}}"#);
+        parsed(Avro, &text).check_registrable()
+    };
+    assert_eq!(with(["shop-db.Größe", "_a1", "A"]), Ok(()));
+    for names in [["order-id", "a", "A"], ["R", "order-id", "A"], ["R", "a", "1A"]] {
+        assert!(with(names).unwrap_err().contains("only letters"), "{names:?}");
+    }
+}
+
+#[test]
+fn protobuf_that_confluent_accepts_prints_a_text_that_means_the_same() {
+    let start = r#"syntax = "proto3"; package io.confluent.demo; import "confluent/meta.proto";"#;
+    let documented = r#"[(.confluent.field_meta) = { doc:"a" }]"#;
+    for (body, expected) in [
+        (r#"string a = 1 [(.confluent.field_meta).doc = "a"];"#, documented),
+        (r#"string a = 1 [(confluent.field_meta) = { doc: "a" }];"#, documented),
+        (
+            r#"int32 a = 1 [(.confluent.field_meta) = { rules: [{ expr: "this > 0" }] }];"#,
+            "this > 0",
+        ),
+        (r#"option (owner).team = "sales";"#, r#"option (owner).team = "sales";"#),
+        ("enum E { A = 0 [(range) = { min: -1.5 }, cost = -2]; }", "cost = -2]"),
+        ("int32 id = 1; optional int32 ID = 2;", "  int32 id = 1;\n  optional int32 ID = 2;"),
+        ("int32 user_id = 1; int32 userId = 2;", r#"user_id = 1 [json_name = "user_id"]"#),
+    ] {
+        let schema = parsed(Protobuf, &format!("{start} message M {{ {body} }}"));
+        let printed = schema.print(Style::default());
+        assert!(printed.contains(expected) && printed.contains("proto3"), "{printed}");
+        assert_eq!(parsed(Protobuf, &printed).print(Style::default()), printed);
+        let described = parsed(Protobuf, &schema.serialized().unwrap()).print(Style::default());
+        assert!(described.contains("proto3"), "{described}");
     }
 }
 
@@ -142,7 +184,7 @@ fn json_schema_refers_only_to_its_references() {
         assert_eq!(schema.check(br#"{"a": 1.0}"#), Ok(()));
         assert_eq!(
             schema.check(br#"{"a": "1"}"#).unwrap_err(),
-            "$.a: expected integer, found string"
+            r#"$.a: the value is not of type "integer""#
         );
     }
 }
