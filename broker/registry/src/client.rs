@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_channel::oneshot;
 use synod_cluster::controller;
-use synod_cluster::metadata::{AdminErrorKind, SCHEMAS_TOPIC};
+use synod_cluster::metadata::{AdminErrorKind, DEFAULTS_LEVEL, SCHEMAS_TOPIC};
 use synod_cluster::reply::Reply;
 use synod_cluster::state_log::NotDone;
 use synod_log::key::PartitionKey;
@@ -12,9 +12,10 @@ use synod_replica::calls::{Call, CallError, Calls, Target};
 use synod_schemas::api::ApiError;
 use synod_schemas::{Guid, Schema, SchemaKey};
 
-use crate::content::{Content, Entry};
+use crate::content::{Content, Dependency, Entry};
 use crate::edit::{Circumstances, Edit, Outcome};
-use crate::errors::{NO_LEADER, Result, STORE_FAILED, TIMED_OUT, error};
+use crate::errors::{NO_LEADER, NOT_PERMITTED, Result, STORE_FAILED, TIMED_OUT, error};
+use crate::parsed::Parsed;
 use crate::query::{Answer, PAGE_LENGTH, Query, Scope};
 use crate::record::Settings;
 use crate::service::{Hub, REPLICA_CALL, Read, Served, Write};
@@ -33,6 +34,7 @@ const REPLICA_TIMEOUT_MS: u64 = 500;
 pub struct Client {
     calls: Calls,
     hub: Arc<Hub>,
+    pub(crate) parsed: Arc<Parsed>,
     timeout_ms: u64,
 }
 
@@ -47,11 +49,15 @@ enum Failure {
 impl Client {
     /// `hub` is that of this broker's replica.
     pub fn new(calls: Calls, hub: Arc<Hub>) -> Client {
-        Client { calls, hub, timeout_ms: TIMEOUT_MS }
+        Client { calls, hub, parsed: Arc::default(), timeout_ms: TIMEOUT_MS }
     }
 
     pub(crate) fn with_timeout(&self, timeout_ms: u64) -> Client {
         Client { timeout_ms, ..self.clone() }
+    }
+
+    pub(crate) fn cluster_id(&self) -> Option<String> {
+        self.calls.image().cluster_id().map(|id| id.to_string())
     }
 
     pub(crate) fn now_ms(&self) -> u64 {
@@ -95,6 +101,12 @@ impl Client {
     }
 
     pub(crate) async fn edit(&self, edit: Edit) -> Result<Outcome> {
+        if edit.is_recent() && !self.calls.image().has_level(DEFAULTS_LEVEL) {
+            let message = format!(
+                "This request needs cluster version {DEFAULTS_LEVEL}. Run `synod cluster upgrade`."
+            );
+            return Err(error(NOT_PERMITTED, message));
+        }
         self.repeat(edit.is_repeatable(), async || {
             if let Some(key) = self.partition().await? {
                 return self.call(key, Write(edit.clone())).await;
@@ -239,17 +251,21 @@ impl Client {
     }
 
     /// The inner error says why the schema is invalid.
-    pub(crate) async fn parse(&self, content: Arc<Content>) -> Result<Result<Schema>> {
+    pub(crate) async fn schema(&self, entry: &Entry) -> Result<Result<Arc<Schema>>> {
+        self.parsed.of(self, entry).await
+    }
+
+    /// The inner error says why the references are invalid.
+    pub(crate) async fn dependencies(&self, content: &Content) -> Result<Result<Vec<Dependency>>> {
         let references = content.extras().references.clone();
-        let dependencies = match references.is_empty() {
-            true => Vec::new(),
-            false => match self.query(Query::Dependencies(references)).await {
-                Ok(Answer::Dependencies(dependencies)) => dependencies,
-                Err(invalid) if invalid.status() < 500 => return Ok(Err(invalid)),
-                other => return other.and(Err(unexpected())),
-            },
-        };
-        self.offload(move || content.parse(&dependencies)).await
+        if references.is_empty() {
+            return Ok(Ok(Vec::new()));
+        }
+        match self.query(Query::Dependencies(references)).await {
+            Ok(Answer::Dependencies(dependencies)) => Ok(Ok(dependencies)),
+            Err(invalid) if invalid.status() < 500 => Ok(Err(invalid)),
+            other => other.and(Err(unexpected())),
+        }
     }
 
     pub(crate) async fn version(

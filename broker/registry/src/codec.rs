@@ -1,7 +1,6 @@
 //! Converts between JSON and the formats of schemas, for clients that have no serializer.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_schemas::{Schema, SchemaKey, frame, split_with_header};
@@ -12,20 +11,16 @@ use crate::errors::Result;
 /// How long a job waits for the registry before its client is told to retry.
 const TIMEOUT_MS: u64 = 3000;
 
-/// Most parsed schemas that are kept.
-const MAX_COUNT: usize = 64;
-
 /// In each result, the outer error means that the registry is unavailable.
 #[derive(Debug)]
 pub struct Codec {
     client: Client,
-    schemas: Mutex<BTreeMap<SchemaKey, Arc<Schema>>>,
 }
 
 impl Codec {
     /// It takes no memory until it is used.
     pub fn new(client: &Client) -> Codec {
-        Codec { client: client.with_timeout(TIMEOUT_MS), schemas: Mutex::default() }
+        Codec { client: client.with_timeout(TIMEOUT_MS) }
     }
 
     /// Encodes JSON with the latest version of a subject.
@@ -38,9 +33,7 @@ impl Codec {
             found => found?,
         };
         let misfit = format!("it does not fit version {} of {subject}", version.number);
-        let Some(schema) = self.schema(SchemaKey::Id(entry.id)).await? else {
-            return Ok(Err(misfit));
-        };
+        let Ok(schema) = self.client.schema(&entry).await? else { return Ok(Err(misfit)) };
         let encode = move || {
             let text = str::from_utf8(&json).map_err(|_| "it is not UTF-8".to_owned());
             let data = text.and_then(|text| schema.encode(text, None));
@@ -61,18 +54,12 @@ impl Codec {
     }
 
     async fn schema(&self, key: SchemaKey) -> Result<Option<Arc<Schema>>> {
-        let known = || self.schemas.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(schema) = known().get(&key) {
-            return Ok(Some(schema.clone()));
+        if let SchemaKey::Id(id) = key
+            && let Some(schema) = self.client.parsed.get(id)
+        {
+            return Ok(Some(schema));
         }
-        let content = self.client.entry(key).await?.and_then(|entry| entry.content);
-        let Some(content) = content else { return Ok(None) };
-        let Ok(schema) = self.client.parse(content).await?.map(Arc::new) else { return Ok(None) };
-        let mut known = known();
-        if known.len() == MAX_COUNT {
-            known.pop_first();
-        }
-        known.insert(key, schema.clone());
-        Ok(Some(schema))
+        let Some(entry) = self.client.entry(key).await? else { return Ok(None) };
+        Ok(self.client.schema(&entry).await?.ok())
     }
 }

@@ -71,7 +71,8 @@ impl Content {
             hash.update(subject);
             hash.update(version.to_be_bytes());
         }
-        metadata.iter().chain(rule_set).for_each(|json| hash.update(json));
+        metadata.iter().for_each(|json| crate::metadata::hash(json, &mut hash));
+        rule_set.iter().for_each(|json| hash.update(json));
         Guid(hash.finalize().into())
     }
 

@@ -225,7 +225,7 @@ impl Store {
     }
 
     pub(crate) fn effective_mode(&self, subject: &str) -> Mode {
-        self.settings(subject).mode.or(self.settings("").mode).unwrap_or_default()
+        Mode::effective(self.settings(subject).mode, self.settings("").mode)
     }
 
     /// All that these references lead to, each after what it refers to itself.

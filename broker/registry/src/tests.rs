@@ -9,7 +9,7 @@ use synod_schemas::api::{Compatibility, Config, Imported, Mode, Reference};
 use synod_schemas::{Format, SchemaKey};
 
 use crate::content::{Content, Extras};
-use crate::edit::{Circumstances, Copied, Copy, Draft, Edit, Outcome};
+use crate::edit::{Circumstances, Copied, Copy, Draft, Edit, Outcome, Place};
 use crate::errors::*;
 use crate::ids::History;
 use crate::record::{Record, Slot};
@@ -34,9 +34,11 @@ impl Registry {
 
     /// Returns the id and the version.
     fn register(&mut self, subject: &str, content: Content) -> Result<(u32, u32), u32> {
-        let draft =
-            Draft { subject: subject.into(), content, normalizes: false, unregistered: Vec::new() };
-        match self.edit(Edit::Register { draft, id: None, number: None })? {
+        self.version_of(Edit::Register { draft: draft(subject, content), id: None, number: None })
+    }
+
+    fn version_of(&mut self, edit: Edit) -> Result<(u32, u32), u32> {
+        match self.edit(edit)? {
             Outcome::Version { version, entry, .. } => Ok((entry.id, version.number)),
             other => panic!("{other:?}"),
         }
@@ -87,6 +89,10 @@ impl Registry {
         }
         Registry { store, ..self.clone() }
     }
+}
+
+fn draft(subject: &str, content: Content) -> Draft {
+    Draft { subject: subject.into(), content, normalizes: false, unregistered: Vec::new() }
 }
 
 fn avro(text: &str) -> Content {
@@ -279,6 +285,110 @@ fn full_registry_rejects_new_schemas_but_finds_and_deletes_old_ones() {
     assert_eq!(registry.register("s", record("a b?")), Err(TOO_LARGE));
     assert_eq!(registry.register("s", record("a")), Ok((1, 1)));
     assert_eq!(registry.delete("s", None, false), Ok(()));
+}
+
+#[test]
+fn schema_in_another_layout_adds_no_version() {
+    let with = |properties| format!(r#"{{"type":"long","connect.parameters":{{{properties}}}}}"#);
+    let event = |body| format!(r#"syntax = "proto3"; message Event {{ {body} }}"#);
+    for (format, texts) in [
+        (Format::Avro, [r#""a":"1","b":"2""#, r#""b":"2","a":"1""#].map(with)),
+        (
+            Format::Protobuf,
+            ["oneof o { int32 a = 1; } int32 b = 2;", "int32 b = 2; oneof o { int32 a = 1; }"]
+                .map(event),
+        ),
+    ] {
+        let mut registry = Registry::default();
+        let contents = texts.map(|text| Content::new(format, text, Extras::default()));
+        assert_eq!(contents.clone().map(|it| registry.register("s", it)), [Ok((1, 1)); 2]);
+        // Both may have a version already, and then each keeps its id.
+        registry.copy(0, "s", (2, 2), contents[1].clone());
+        assert_eq!(contents.map(|it| registry.register("s", it)), [Ok((1, 1)), Ok((2, 2))]);
+    }
+}
+
+#[test]
+fn schema_whose_reference_was_replaced_is_not_taken_for_its_predecessor() {
+    let inlined = |fields| avro(&format!(r#"["null",{}]"#, record(fields).text));
+    let mut registry = Registry::default();
+    for (fields, other, id) in [("a", "b", 2), ("b", "a", 4)] {
+        registry.register("r", record(fields)).unwrap();
+        assert_eq!(registry.register("u", referring_to("r", 1)), Ok((id, 1)));
+        assert_eq!(registry.register("u", inlined(fields)), Ok((id, 1)));
+        assert_eq!(registry.register("u", inlined(other)), Err(INCOMPATIBLE));
+        for (subject, is_permanent) in [("u", false), ("u", true), ("r", false), ("r", true)] {
+            registry.delete(subject, None, is_permanent).unwrap();
+        }
+    }
+}
+
+#[test]
+fn registration_with_a_version_takes_only_the_next_one_and_can_be_repeated() {
+    let mut registry = Registry::default();
+    let mut at = |fields, place, is_forced| {
+        registry.version_of(Edit::RegisterAt {
+            draft: draft("s", record(fields)),
+            place,
+            is_forced,
+        })
+    };
+    assert_eq!(at("a", Place::Number(2), false), Err(INVALID_SCHEMA));
+    assert_eq!([1, 1].map(|number| at("a", Place::Number(number), false)), [Ok((1, 1)); 2]);
+    assert_eq!(at("a b?", Place::Number(1), false), Err(INVALID_SCHEMA));
+    assert_eq!(at("a b?", Place::Number(2), false), Ok((2, 2)));
+    assert_eq!(["a", "a"].map(|fields| at(fields, Place::Latest, false)), [Ok((1, 3)); 2]);
+    assert_eq!([false, true].map(|it| at("c", Place::Any, it)), [Err(INCOMPATIBLE), Ok((3, 4))]);
+}
+
+#[test]
+fn level_outlasts_a_soft_deletion_and_goes_with_the_last_version() {
+    let mut registry = Registry::default();
+    registry.register("s", record("a")).unwrap();
+    registry.configure("s", Compatibility::Full);
+    for (number, is_permanent, level) in
+        [(None, false, Some(Compatibility::Full)), (Some(1), true, None)]
+    {
+        registry.delete("s", number, is_permanent).unwrap();
+        assert_eq!(registry.store.settings("s").config.compatibility_level, level);
+    }
+}
+
+#[test]
+fn import_revives_a_deleted_version_unless_the_whole_registry_overrides_the_mode() {
+    let mut registry = Registry::default();
+    registry.register("s", record("a")).unwrap();
+    registry.delete("s", None, false).unwrap();
+    let set =
+        |subject: &str, mode| Edit::SetMode { subject: subject.into(), mode, is_forced: false };
+    let import = Edit::Register { draft: draft("s", record("a")), id: Some(1), number: Some(1) };
+    registry.edit(set("s", Some(Mode::Import))).unwrap();
+    registry.edit(set("", Some(Mode::ReadOnlyOverride))).unwrap();
+    assert_eq!(registry.version_of(import.clone()), Err(NOT_PERMITTED));
+    registry.edit(set("", None)).unwrap();
+    assert_eq!(registry.version_of(import), Ok((1, 1)));
+    assert!(!registry.store.version("s", 1).unwrap().slot.is_deleted);
+}
+
+#[test]
+fn one_name_must_not_stand_for_two_json_schemas() {
+    let json = |text: &str, references: &[(&str, &str)]| {
+        let reference = |(name, subject): &(&str, &str)| Reference {
+            name: (*name).into(),
+            subject: (*subject).into(),
+            version: 1,
+        };
+        let references = references.iter().map(reference).collect();
+        Content::new(Format::Json, text, Extras { references, ..Extras::default() })
+    };
+    let mut registry = Registry::default();
+    for (owner, text) in [("user", "true"), ("item", "false")] {
+        let id = format!("{owner}-id");
+        registry.register(&id, json(text, &[])).unwrap();
+        registry.register(owner, json(r#"{"$ref":"id"}"#, &[("id", &id)])).unwrap();
+    }
+    let order = json(r#"{"allOf":[{"$ref":"u"},{"$ref":"i"}]}"#, &[("u", "user"), ("i", "item")]);
+    assert_eq!(registry.register("order", order), Err(INVALID_SCHEMA));
 }
 
 /// Data directories have these bytes.

@@ -65,7 +65,7 @@ fn routes_respond_as_serializers_and_consoles_expect() {
             "",
             json!({"is_compatible": false}),
         ),
-        (format!("POST {subject}/versions"), &incompatible, "/error_code", json!(409)),
+        (format!("POST {subject}/versions"), &incompatible, "/error_code", json!(40901)),
         (format!("POST {subject}"), &incompatible, "/error_code", json!(40403)),
         ("GET /associations/resources/-/t".into(), &none, "/error_code", json!(404)),
         ("GET /subjects/x/versions/1".into(), &none, "/error_code", json!(40401)),

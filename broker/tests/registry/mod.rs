@@ -5,6 +5,7 @@ mod clients;
 mod commands;
 pub(crate) mod faults;
 mod oracles;
+mod parameters;
 mod security;
 mod transfer;
 mod validation;

@@ -174,3 +174,37 @@ fn scheduled_records_and_jobs_of_every_protocol_are_checked_but_dead_letters_are
     );
     cli.until("consume dlq.jobs -e --decode", r#"{"id":5}"#);
 }
+
+#[test]
+fn replaced_reference_replaces_what_the_guid_of_its_user_means() {
+    let (_broker, registry, cli) = start(&[]);
+    cli.run(&format!("topic create t {VALIDATED}"));
+    let record =
+        |name, of| json!({"type": "record", "name": name, "fields": [{"name": "v", "type": of}]});
+    let register = |of| {
+        registry.register("inner", &record("Inner", json!(of)).to_string());
+        let references = json!([{"name": "Inner", "subject": "inner", "version": 1}]);
+        let body = json!({"schema": record("Outer", json!("Inner")).to_string(), "references": references});
+        registry.call("POST /subjects/t-value/versions", &body)["guid"].clone()
+    };
+    let is_found = |of| {
+        let schema = record("Outer", record("Inner", json!(of))).to_string();
+        registry.call("POST /subjects/t-value", &json!({"schema": schema}))["id"].is_u64()
+    };
+    let text = register("double");
+    let guid: synod_schemas::Guid = text.as_str().expect("a GUID").parse().expect("valid");
+    let headers =
+        json!([{"name": "__value_schema_id", "value": bytes(&[&[1][..], &guid.0].concat())}]);
+    let fits = |data: &[u8]| {
+        failure(&cli, "t", json!({"value": bytes(data), "headers": headers})).is_none()
+    };
+    assert!(fits(&1.5f64.to_le_bytes()) && is_found("double"));
+    for subject in ["t-value", "inner"] {
+        cli.run(&format!("schema delete {subject}"));
+        cli.run(&format!("schema delete {subject} --permanent --yes"));
+    }
+    assert_eq!(register("string"), text);
+    assert!(is_found("string") && !is_found("double"));
+    super::until(|| fits(b"\x06tea"));
+    assert!(!fits(&1.5f64.to_le_bytes()));
+}

@@ -1,10 +1,11 @@
 //! Compares a new schema with the versions of its subject.
 
 use synod_cluster::planted::{PlantedBug, is_planted};
+use synod_cluster::text::shown;
 use synod_schemas::Schema;
 
 use super::{Against, Draft, Editor, Outcome};
-use crate::errors::{Result, TOO_LARGE, error, invalid_schema};
+use crate::errors::{INCOMPATIBLE, Result, TOO_LARGE, error, invalid_schema};
 use crate::query::find_version;
 use crate::store::Version;
 
@@ -36,11 +37,20 @@ impl Editor<'_> {
         self.faults(subject, &parsed.schema, &versions).map(Outcome::Checked)
     }
 
-    pub(super) fn faults_as_configured(
-        &self,
-        subject: &str,
-        schema: &Schema,
-    ) -> Result<Vec<String>> {
+    pub(super) fn require_compatible(&self, subject: &str, schema: &Schema) -> Result<()> {
+        let faults = self.faults_as_configured(subject, schema)?;
+        if faults.is_empty() {
+            return Ok(());
+        }
+        let message = format!(
+            "The schema is incompatible with an earlier one of subject '{}': {}",
+            shown(subject),
+            faults.join(". ")
+        );
+        Err(error(INCOMPATIBLE, message))
+    }
+
+    fn faults_as_configured(&self, subject: &str, schema: &Schema) -> Result<Vec<String>> {
         let mut versions: Vec<_> =
             self.store.versions(subject).filter(|version| !version.slot.is_deleted).collect();
         versions.reverse();

@@ -50,8 +50,8 @@ impl Editor<'_> {
             }
         }
         versions.iter().try_for_each(|version| self.delete_version(version, is_permanent))?;
-        if number.is_none() && self.store.settings(subject) != Settings::default() {
-            self.write(Record::Settings(subject.into(), Settings::default()))?;
+        if self.store.versions(subject).next().is_none() {
+            self.set_settings(subject, Settings::default())?;
         }
         Ok(Outcome::Deleted(versions.iter().map(|version| version.number).collect()))
     }

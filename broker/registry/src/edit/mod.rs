@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 pub(crate) use copy::{Copied, Copy};
 pub(crate) use identity::Fingerprints;
-pub(crate) use register::Draft;
+pub(crate) use register::{Draft, Place};
 use serde::{Deserialize, Serialize};
 use synod_cluster::state_log::StateMachine;
 use synod_cluster::text::shown;
@@ -58,6 +58,18 @@ pub(crate) enum Edit {
         is_forced: bool,
     },
     Copy(Copy),
+    /// A registration as a certain version, or one without a check of compatibility.
+    RegisterAt {
+        draft: Draft,
+        place: Place,
+        is_forced: bool,
+    },
+    /// Removes the settings that are set in `removed`, and changes those that are set in `config`.
+    Reconfigure {
+        subject: String,
+        config: Config,
+        removed: Config,
+    },
 }
 
 /// The versions that a check compares a schema with.
@@ -120,6 +132,16 @@ impl Edit {
         (if outcome.is_ok() { editor.records } else { Vec::new() }, outcome)
     }
 
+    /// Whether it needs cluster version 10.
+    pub(crate) fn is_recent(&self) -> bool {
+        matches!(
+            self,
+            Edit::RegisterAt { .. }
+                | Edit::Reconfigure { .. }
+                | Edit::SetMode { mode: Some(Mode::ReadOnlyOverride), .. }
+        )
+    }
+
     /// Whether it has the same outcome if it was carried out already.
     pub(crate) fn is_repeatable(&self) -> bool {
         !matches!(self, Edit::Delete { .. })
@@ -129,7 +151,8 @@ impl Edit {
 impl Editor<'_> {
     fn run(&mut self, edit: Edit) -> Result<Outcome> {
         match edit {
-            Edit::Register { draft, id: None, .. } => self.register(draft),
+            Edit::Register { draft, id: None, .. } => self.register(draft, Place::Any, false),
+            Edit::RegisterAt { draft, place, is_forced } => self.register(draft, place, is_forced),
             Edit::Register { draft, id: Some(id), number } => {
                 self.register_with_id(draft, id, number)
             }
@@ -138,7 +161,12 @@ impl Editor<'_> {
             Edit::Delete { subject, number, is_permanent } => {
                 self.delete(&subject, number, is_permanent)
             }
-            Edit::Configure { subject, config } => self.configure(&subject, config),
+            Edit::Configure { subject, config } => {
+                self.configure(&subject, |old| config.map(|new| new.or(old)).unwrap_or_default())
+            }
+            Edit::Reconfigure { subject, config, removed } => {
+                self.configure(&subject, |old| config.or(old.without(removed)))
+            }
             Edit::SetMode { subject, mode, is_forced } => self.set_mode(&subject, mode, is_forced),
             Edit::Copy(copy) => self.copy(copy).map(Outcome::Copied),
         }
@@ -151,7 +179,8 @@ impl Editor<'_> {
     }
 
     fn check_writable(&self, subject: &str) -> Result<()> {
-        if self.store.effective_mode(subject) != Mode::ReadOnly {
+        let mode = self.store.effective_mode(subject);
+        if !mode.is_read_only() {
             return Ok(());
         }
         let scope = if subject.is_empty() {
@@ -159,6 +188,6 @@ impl Editor<'_> {
         } else {
             format!("Subject '{}'", shown(subject))
         };
-        Err(error(NOT_PERMITTED, format!("{scope} is in the mode READONLY.")))
+        Err(error(NOT_PERMITTED, format!("{scope} is in the mode {mode}.")))
     }
 }

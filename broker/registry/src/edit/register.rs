@@ -1,5 +1,6 @@
 //! Registers a schema under a subject, and finds one that is registered.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -12,10 +13,11 @@ use super::identity::{entries_with, fingerprint, version_with};
 use super::{Copied, Copy, Editor, Outcome};
 use crate::content::{Content, Dependency, Entry, Extras};
 use crate::errors::{
-    INCOMPATIBLE, NO_SCHEMA, NOT_PERMITTED, Result, STORE_FAILED, TOO_LARGE, check_subject, error,
+    NO_SCHEMA, NOT_PERMITTED, Result, STORE_FAILED, TOO_LARGE, check_subject, error,
     invalid_schema, no_version,
 };
 use crate::ids::{self, Cursor};
+use crate::metadata::without_empty;
 use crate::query::find_version;
 use crate::record::{Record, Slot};
 use crate::store::{Version, dangling};
@@ -34,21 +36,40 @@ pub(crate) struct Draft {
     pub(crate) unregistered: Vec<Dependency>,
 }
 
+/// The version that a registration must result in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Place {
+    Any,
+    Latest,
+    /// One that has this schema already, or else the next.
+    Number(u32),
+}
+
 /// A draft that is a schema.
 pub(super) struct Parsed {
     pub(super) schema: Schema,
     dependencies: Vec<Dependency>,
     /// As it would be stored.
     content: Content,
-    is_normalized: bool,
 }
 
 impl Editor<'_> {
-    pub(super) fn register(&mut self, draft: Draft) -> Result<Outcome> {
+    pub(super) fn register(
+        &mut self,
+        draft: Draft,
+        place: Place,
+        is_forced: bool,
+    ) -> Result<Outcome> {
         let subject = &draft.subject;
         check_subject(subject)?;
+        let is_placed = |version: &Version| match place {
+            Place::Any => true,
+            Place::Latest => find_version(&self.store, subject, None, false) == Ok(version),
+            Place::Number(number) => version.number == number,
+        };
         let parsed = match self.search(&draft, false)? {
-            Ok(version) => return self.outcome(version, false),
+            Ok(version) if is_placed(&version) => return self.outcome(version, false),
+            Ok(_) => self.parse(&draft)?,
             Err(parsed) => parsed,
         };
         self.check_writable(subject)?;
@@ -59,22 +80,24 @@ impl Editor<'_> {
             );
             return Err(error(NOT_PERMITTED, message));
         }
+        let number = self.next_number(subject)?;
+        if let Place::Number(wanted) = place
+            && wanted != number
+        {
+            let subject = shown(subject);
+            let reason =
+                format!("the next version of subject '{subject}' is {number}, not {wanted}");
+            return Err(invalid_schema(reason));
+        }
         self.check_new(&draft, &parsed)?;
-        let faults = self.faults_as_configured(subject, &parsed.schema)?;
-        if !faults.is_empty() {
-            let message = format!(
-                "The schema is incompatible with an earlier one of subject '{}': {}",
-                shown(subject),
-                faults.join(". ")
-            );
-            return Err(error(INCOMPATIBLE, message));
+        if !is_forced {
+            self.require_compatible(subject, &parsed.schema)?;
         }
         let content = self.inherit_rules(subject, parsed.content);
         let known = entries_with(&self.store, &content).first().map(|entry| entry.id);
         let id = known.map_or_else(|| self.add_entry(content), Ok)?;
         let slot = Slot { id, is_deleted: false, owner: 0 };
-        let version =
-            Version { subject: (**subject).into(), number: self.next_number(subject)?, slot };
+        let version = Version { subject: (**subject).into(), number, slot };
         self.write(Record::Version(version.subject.clone(), version.number, Some(slot)))?;
         self.outcome(version, true)
     }
@@ -111,7 +134,11 @@ impl Editor<'_> {
         let versions = vec![Copied { version: version.clone(), guid: None, content }];
         match self.copy(Copy { versions, ..Copy::default() })?.conflicts.pop() {
             Some(conflict) => Err(error(NOT_PERMITTED, conflict)),
-            None => self.outcome(version, true),
+            None => {
+                // A copy keeps a version that was deleted here as it is.
+                self.write(Record::Version(version.subject.clone(), number, Some(version.slot)))?;
+                self.outcome(version, true)
+            }
         }
     }
 
@@ -134,7 +161,10 @@ impl Editor<'_> {
             return Ok(Ok(version));
         }
         let parsed = self.parse(draft)?;
-        let wanted = fingerprint(&parsed.schema, &parsed.dependencies, parsed.is_normalized);
+        if let Some(version) = exact(&parsed.content) {
+            return Ok(Ok(version));
+        }
+        let wanted = fingerprint(&parsed.schema, &parsed.dependencies);
         let Extras { metadata, rule_set, .. } = draft.content.extras();
         let is_alike = |version: &&Version| {
             let Some(entry) = self.store.entry(version.slot.id) else { return false };
@@ -142,10 +172,10 @@ impl Editor<'_> {
                 return false;
             };
             (includes_deleted || !version.slot.is_deleted)
-                && (metadata.is_none() || *metadata == extras.metadata)
+                && (metadata.is_none()
+                    || *metadata == extras.metadata.as_deref().map(without_empty))
                 && (rule_set.is_none() || *rule_set == extras.rule_set)
-                && self.circumstances.fingerprints.of(&self.store, entry, parsed.is_normalized)
-                    == Some(wanted)
+                && self.circumstances.fingerprints.of(&self.store, entry) == Some(wanted)
         };
         let found = self.store.versions(&draft.subject).filter(is_alike).last().cloned();
         Ok(found.ok_or(parsed))
@@ -164,12 +194,7 @@ impl Editor<'_> {
         if is_normalized && content.format != Format::Avro {
             extras.references.sort_by(|left, right| left.name.cmp(&right.name));
         }
-        Ok(Parsed {
-            content: Content::new(content.format, text, extras),
-            schema,
-            dependencies,
-            is_normalized,
-        })
+        Ok(Parsed { content: Content::new(content.format, text, extras), schema, dependencies })
     }
 
     /// What only a new schema has to pass. A descriptor may have names that no text can.
@@ -178,6 +203,9 @@ impl Editor<'_> {
         check_size(&parsed.content)?;
         if draft.content.format == Format::Protobuf {
             parsed.content.parse(&parsed.dependencies)?;
+        }
+        if draft.content.format == Format::Json {
+            check_names(parsed)?;
         }
         let references = parsed.content.extras().references.iter();
         let is_deleted = |to: &&Reference| {
@@ -244,6 +272,22 @@ impl Editor<'_> {
         let entry = entry.ok_or_else(|| no_version(&version.subject, version.number))?.clone();
         Ok(Outcome::Version { version, entry, is_new })
     }
+}
+
+/// Only the first of two references with one name is read, also where the other one is meant.
+fn check_names(parsed: &Parsed) -> Result<()> {
+    let contents = parsed.dependencies.iter().map(|to| &*to.content).chain([&parsed.content]);
+    let mut subjects = BTreeMap::new();
+    for Reference { name, subject, .. } in contents.flat_map(|it| &it.extras().references) {
+        if let Some(other) = subjects.insert(name, subject).filter(|other| *other != subject) {
+            let [name, subject, other] = [name, subject, other].map(|text| shown(text));
+            return Err(invalid_schema(format!(
+                "the reference '{name}' stands for both subject '{other}' and subject '{subject}'; \
+                 give each its own name"
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn check_size(content: &Content) -> Result<()> {

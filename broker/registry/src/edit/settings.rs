@@ -7,10 +7,14 @@ use crate::errors::{NOT_PERMITTED, Result, error};
 use crate::record::{Record, Settings};
 
 impl Editor<'_> {
-    pub(super) fn configure(&mut self, subject: &str, change: Option<Config>) -> Result<Outcome> {
+    pub(super) fn configure(
+        &mut self,
+        subject: &str,
+        change: impl FnOnce(Config) -> Config,
+    ) -> Result<Outcome> {
         self.check_writable(subject)?;
         let old = self.store.settings(subject);
-        let config = change.map(|change| change.or(old.config)).unwrap_or_default();
+        let config = change(old.config);
         self.set_settings(subject, Settings { config, config_owner: 0, ..old })?;
         Ok(Outcome::Configured)
     }

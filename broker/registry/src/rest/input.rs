@@ -1,21 +1,28 @@
 //! Reads the parts of a request.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use serde_json::value::RawValue;
 use synod_cluster::text::shown;
 use synod_schemas::api::Reference;
 
 use crate::content::{Content, Dependency, Extras, compact};
-use crate::edit::Draft;
+use crate::edit::{Draft, Place};
 use crate::errors::{BAD_REQUEST, INVALID_VERSION, Result, check_subject, error, invalid_schema};
+use crate::metadata::without_empty;
 
 /// The prefix that names the default context, which is the only one.
 const DEFAULT_CONTEXT: &str = ":.:";
+
+/// Parameters of Confluent's API that would change the result.
+const UNSUPPORTED: [&str; 6] =
+    ["findTags", "referenceFormat", "ruleType", "resourceType", "associationType", "lifecycle"];
 
 pub(super) struct Target {
     pub(super) segments: Vec<String>,
@@ -32,10 +39,12 @@ impl Target {
         };
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let segments = path.split('/').filter(|segment| !segment.is_empty()).map(decoded);
-        Ok(Target {
-            segments: segments.collect::<Result<_>>()?,
-            parameters: Parameters(form_urlencoded::parse(query.as_bytes()).into_owned().collect()),
-        })
+        let parameters =
+            Parameters(form_urlencoded::parse(query.as_bytes()).into_owned().collect());
+        if let Some(name) = UNSUPPORTED.iter().find(|name| !parameters.text(name).is_empty()) {
+            return Err(error(BAD_REQUEST, format!("The parameter {name} is not supported.")));
+        }
+        Ok(Target { segments: segments.collect::<Result<_>>()?, parameters })
     }
 }
 
@@ -57,16 +66,17 @@ impl Parameters {
 
     /// Whether a listing has a version in this state.
     pub(super) fn shows(&self, is_deleted: bool) -> bool {
-        if self.flag("deletedOnly") { is_deleted } else { !is_deleted || self.flag("deleted") }
+        match self.flag("deletedOnly") {
+            true => is_deleted,
+            false => !is_deleted || self.flag("deleted") || self.flag("deletedAsNegative"),
+        }
     }
 
-    /// The part of a listing that `offset` and `limit` select. A negative limit is none.
+    /// The part of a listing that `offset` and `limit` select. A limit below 1 is none.
     pub(super) fn page<T>(&self, all: impl IntoIterator<Item = T>) -> Vec<T> {
         let offset = self.text("offset").parse().unwrap_or(0);
-        all.into_iter()
-            .skip(offset)
-            .take(self.text("limit").parse().unwrap_or(usize::MAX))
-            .collect()
+        let limit = self.text("limit").parse().map_or(usize::MAX, NonZeroUsize::get);
+        all.into_iter().skip(offset).take(limit).collect()
     }
 }
 
@@ -108,16 +118,20 @@ struct SchemaBody {
     rule_set: Option<Box<RawValue>>,
     id: Option<i32>,
     version: Option<i32>,
+    schema_tags_to_add: Option<Vec<Value>>,
+    schema_tags_to_remove: Option<Vec<Value>>,
+    propagate_schema_tags: Option<bool>,
     /// Synod's own, for a check: the names and texts of references that are not registered.
     reference_texts: Option<Vec<(String, String)>>,
 }
 
 /// A request that has a schema.
 pub(super) struct Submitted {
+    /// Its text is empty if the request has only metadata or rules.
     pub(super) draft: Draft,
     pub(super) unregistered: Vec<Dependency>,
     pub(super) id: Option<u32>,
-    pub(super) number: Option<u32>,
+    pub(super) place: Place,
 }
 
 impl Submitted {
@@ -125,21 +139,29 @@ impl Submitted {
         let body: SchemaBody = parse_body(body)?;
         let format = body.schema_type.filter(|name| !name.is_empty()).map(|name| name.parse());
         let format = format.transpose().map_err(invalid_schema)?.unwrap_or_default();
-        let text = body.schema.and_then(|json| serde_json::from_str::<String>(json.get()).ok());
-        let text = text.filter(|text| !text.trim().is_empty());
-        let text = text.ok_or_else(|| {
-            invalid_schema("\"schema\" must be a string that has the schema's text")
-        })?;
+        let mut tags = body.schema_tags_to_add.iter().chain(&body.schema_tags_to_remove).flatten();
+        if tags.next().is_some() || body.propagate_schema_tags == Some(true) {
+            return Err(invalid_schema("tags are not edited; write them into the schema's text"));
+        }
+        let text = match body.schema {
+            None if body.metadata.is_some() || body.rule_set.is_some() => String::new(),
+            json => {
+                let text = json.and_then(|json| serde_json::from_str::<String>(json.get()).ok());
+                text.filter(|text| !text.trim().is_empty()).ok_or_else(|| {
+                    invalid_schema("\"schema\" must be a string that has the schema's text")
+                })?
+            }
+        };
         let extras = Extras {
             references: body.references.unwrap_or_default(),
-            metadata: compact(body.metadata.as_deref()),
+            metadata: body.metadata.map(|json| without_empty(json.get())),
             rule_set: compact(body.rule_set.as_deref()),
         };
         let dependency = |(name, text)| Dependency {
             name,
             content: Arc::new(Content::new(format, text, Extras::default())),
         };
-        // Clients send 0 or -1 for none.
+        // Clients send 0 for none, and also -1 for no id.
         let positive =
             |number: Option<i32>| number.filter(|number| *number > 0).map(i32::cast_unsigned);
         Ok(Submitted {
@@ -151,7 +173,10 @@ impl Submitted {
             },
             unregistered: body.reference_texts.into_iter().flatten().map(dependency).collect(),
             id: positive(body.id),
-            number: positive(body.version),
+            place: match body.version {
+                Some(-1) => Place::Latest,
+                number => positive(number).map_or(Place::Any, Place::Number),
+            },
         })
     }
 }

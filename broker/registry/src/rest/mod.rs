@@ -8,6 +8,7 @@ mod transfer;
 
 use input::{Parameters, Target, number_of, subject_of};
 use serde::Serialize;
+use serde_json::json as object;
 use synod_cluster::text::shown;
 use synod_schemas::SchemaKey;
 use synod_schemas::api::ApiError;
@@ -67,6 +68,14 @@ impl Request<'_> {
         match (method, path) {
             ("GET" | "POST", []) => Ok("{}".into()),
             ("GET", ["contexts"]) => json(&["."]),
+            ("GET", ["v1", "metadata", "id"]) => {
+                let id = self.client.cluster_id();
+                let clusters = object!({"kafka-cluster": id, "schema-registry-cluster": id});
+                json(&object!({"scope": {"path": [], "clusters": clusters}, "id": ""}))
+            }
+            ("GET", ["v1", "metadata", "version"]) => {
+                json(&object!({"version": env!("CARGO_PKG_VERSION"), "commitId": ""}))
+            }
             ("GET", ["schemas"]) => self.list_schemas().await,
             ("GET", ["schemas", "types"]) => json(&["JSON", "PROTOBUF", "AVRO"]),
             ("GET", ["schemas", kind @ ("ids" | "guids"), name, rest @ ..]) => {

@@ -9,7 +9,7 @@ use synod_wire::security::Operation::Describe;
 
 use super::{Request, json, no_route};
 use crate::content::Entry;
-use crate::errors::{Result, TOO_LARGE, error, no_schema};
+use crate::errors::{BAD_REQUEST, Result, TOO_LARGE, error, no_schema};
 use crate::query::Scope;
 use crate::store::Version;
 
@@ -20,17 +20,33 @@ impl Request<'_> {
     pub(super) async fn read_schema(&self, key: SchemaKey, path: &[&str]) -> Result<String> {
         let entry = self.client.entry(key).await?.ok_or_else(|| no_schema(key))?;
         let is_listing = matches!(path, ["subjects" | "versions"]);
-        let is_enough = |version: &Version| !is_listing && self.shows(&version.subject);
+        let subject = Some(self.parameters.text("subject")).filter(|name| !name.is_empty());
+        let is_wanted = |version: &Version| {
+            subject.is_none_or(|name| *name == *version.subject) && self.shows(&version.subject)
+        };
+        let is_enough = |version: &Version| !is_listing && is_wanted(version);
         let uses = self.client.versions_until(Scope::Id(entry.id), is_enough).await?;
         let uses = uses.iter().map(|(version, _)| version);
         if !uses.clone().any(|version| self.shows(&version.subject)) {
             self.authorize(Describe, uses.clone().next().map_or("", |first| &first.subject))?;
         }
+        let wanted = uses.clone().filter(|version| subject.is_some() && is_wanted(version));
         let shown = uses.filter(|version| {
             self.parameters.shows(version.slot.is_deleted) && self.shows(&version.subject)
         });
         match path {
-            [] => json(&self.formatted(&entry).await?),
+            [] => {
+                let mut schema = self.formatted(&entry).await?;
+                if let Some(version) = wanted.max_by_key(|it| (!it.slot.is_deleted, it.number)) {
+                    schema = at(version, schema);
+                }
+                if self.parameters.flag("fetchMaxId") {
+                    let all = self.client.versions(Scope::Prefix(String::new())).await?;
+                    schema.max_id = all.iter().map(|(version, _)| version.slot.id).max();
+                }
+                json(&schema)
+            }
+            ["ids"] => json(&[object!({"context": ".", "id": entry.id})]),
             ["schema"] => Ok(self.formatted(&entry).await?.schema),
             ["subjects"] => json(
                 &self.parameters.page(BTreeSet::from_iter(shown.map(|version| &version.subject))),
@@ -78,7 +94,7 @@ impl Request<'_> {
     }
 
     /// Those that `subjectPrefix` and `deleted` select, and that the user may see.
-    pub(super) async fn visible_versions(&self) -> Result<Vec<Version>> {
+    async fn visible_versions(&self) -> Result<Vec<Version>> {
         let all = self.client.versions(Scope::Prefix(self.parameters.subject_prefix())).await?;
         let shows = [false, true].map(|is_deleted| self.parameters.shows(is_deleted));
         let all = all.into_iter().map(|(version, _)| version);
@@ -92,13 +108,16 @@ impl Request<'_> {
     /// With the text in the form that `format` names. An unknown form is ignored.
     pub(super) async fn formatted(&self, entry: &Entry) -> Result<Registered> {
         let mut registered = entry.registered();
-        let Some(content) = entry.content.clone() else { return Ok(registered) };
+        let Some(content) = &entry.content else { return Ok(registered) };
         let form = self.parameters.text("format").to_ascii_lowercase();
+        if (content.format, &*form) == (Format::Protobuf, "ignore_extensions") {
+            return Err(error(BAD_REQUEST, "The format ignore_extensions is not supported."));
+        }
         if matches!(
             (content.format, &*form),
             (Format::Protobuf, "serialized") | (Format::Avro, "resolved")
         ) {
-            let schema = self.client.parse(content).await??;
+            let schema = self.client.schema(entry).await??;
             let style = Style { inlines_references: true, ..Style::default() };
             registered.schema = self
                 .client

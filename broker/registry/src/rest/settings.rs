@@ -31,13 +31,16 @@ impl Request<'_> {
     pub(super) async fn set_config(&self, subject: &str, body: &str) -> Result<String> {
         self.authorize(AlterConfigs, subject)?;
         let mut members = members_of(body)?;
-        let config = config_of(&members)
+        let (config, removed) = config_of(&members)
             .map_err(|reason| error(INVALID_CONFIG, format!("Invalid configuration: {reason}.")))?;
-        self.client.edit(Edit::Configure { subject: subject.into(), config: Some(config) }).await?;
+        let edit = match removed == Config::default() {
+            true => Edit::Configure { subject: subject.into(), config: Some(config) },
+            false => Edit::Reconfigure { subject: subject.into(), config, removed },
+        };
+        self.client.edit(edit).await?;
+        self.note_setting(subject, &json(&members)?);
         members.retain(|_, value| !value.is_null());
-        let response = json(&members)?;
-        self.note_setting(subject, &response);
-        Ok(response)
+        json(&members)
     }
 
     pub(super) async fn delete_config(&self, subject: &str) -> Result<String> {
@@ -59,7 +62,7 @@ impl Request<'_> {
                 format!("Subject '{}' has no mode of its own.", shown(subject)),
             ));
         }
-        json(&object!({"mode": own.mode.or(global.mode).unwrap_or_default()}))
+        json(&object!({"mode": Mode::effective(own.mode, global.mode)}))
     }
 
     pub(super) async fn set_mode(&self, subject: &str, body: &str) -> Result<String> {
@@ -70,6 +73,12 @@ impl Request<'_> {
             .unwrap_or_default()
             .parse()
             .map_err(|reason| error(INVALID_MODE, reason))?;
+        if mode == Mode::ReadOnlyOverride && !subject.is_empty() {
+            return Err(error(
+                INVALID_MODE,
+                format!("Only the whole registry has the mode {mode}."),
+            ));
+        }
         if mode == Mode::Import {
             self.authorize(Alter, "")?;
         }
@@ -124,9 +133,19 @@ fn members_of(body: &str) -> Result<Map<String, Value>> {
     }
 }
 
-/// A setting that is not supported is rejected, unless it is switched off.
-fn config_of(members: &Map<String, Value>) -> Result<Config, String> {
+/// The settings to change, and those to remove. One that is not supported is rejected, unless it
+/// has the value that always applies.
+fn config_of(members: &Map<String, Value>) -> Result<(Config, Config), String> {
     let mut config = Config::default();
+    // A body in the form of a response has a null for each setting that it leaves alone.
+    let is_removed = |name| {
+        members.get(name).is_some_and(Value::is_null) && !members.contains_key("compatibilityLevel")
+    };
+    let removed = Config {
+        compatibility_level: is_removed("compatibility").then(Default::default),
+        compatibility_policy: is_removed("compatibilityPolicy").then(Default::default),
+        normalize: is_removed("normalize").then(Default::default),
+    };
     for (name, value) in members {
         match (&**name, value) {
             ("compatibility" | "compatibilityLevel", Value::String(text)) => {
@@ -136,7 +155,12 @@ fn config_of(members: &Map<String, Value>) -> Result<Config, String> {
                 config.compatibility_policy = Some(text.parse()?)
             }
             ("normalize", Value::Bool(normalizes)) => config.normalize = Some(*normalizes),
-            (_, Value::Null | Value::Bool(false)) => {}
+            ("validateNewSchemas", Value::Bool(false)) => {
+                return Err("new schemas are always validated; use the mode IMPORT for one that \
+                            fails"
+                    .into());
+            }
+            ("validateNewSchemas", Value::Bool(true)) | (_, Value::Null | Value::Bool(false)) => {}
             _ => {
                 return Err(format!(
                     "{} is not supported, or has a value of the wrong type; the settings are \
@@ -146,7 +170,7 @@ fn config_of(members: &Map<String, Value>) -> Result<Config, String> {
             }
         }
     }
-    Ok(config)
+    Ok((config, removed))
 }
 
 /// Always with a level, and without the settings that are not set.

@@ -6,21 +6,25 @@ use serde_json::json as object;
 use synod_cluster::text::shown;
 use synod_schemas::api::Registered;
 use synod_schemas::limits::TOTAL_SIZE;
-use synod_wire::security::Operation::{self, Alter, Delete, Describe, Write};
+use synod_wire::security::Operation::{self, Alter, AlterConfigs, Delete, Describe, Write};
 
 use super::input::Submitted;
 use super::schemas::at;
 use super::{Request, json};
 use crate::client::unexpected;
-use crate::edit::{Against, Edit, Outcome};
-use crate::errors::{Result, TOO_LARGE, error, no_subject};
+use crate::content::{Content, Extras};
+use crate::edit::{Against, Draft, Edit, Outcome, Place};
+use crate::errors::{INVALID_SCHEMA, Result, TOO_LARGE, error, no_subject};
 use crate::query::Scope;
 
 impl Request<'_> {
     pub(super) async fn list_subjects(&self) -> Result<String> {
-        let mut subjects: Vec<_> =
-            self.visible_versions().await?.into_iter().map(|version| version.subject).collect();
-        subjects.dedup();
+        let all = self.client.versions(Scope::Prefix(self.parameters.subject_prefix())).await?;
+        let shown = all.chunk_by(|left, right| left.0.subject == right.0.subject).filter(|own| {
+            let is_deleted = own.iter().all(|(version, _)| version.slot.is_deleted);
+            self.parameters.shows(is_deleted) && self.shows(&own[0].0.subject)
+        });
+        let subjects = shown.map(|own| own[0].0.subject.clone());
         self.large_json(self.parameters.page(subjects)).await
     }
 
@@ -31,7 +35,12 @@ impl Request<'_> {
         if versions.is_empty() {
             return Err(no_subject(subject));
         }
-        json(&self.parameters.page(versions.iter().map(|(version, _)| version.number)))
+        let marks_deleted = self.parameters.flag("deletedAsNegative");
+        let numbers = versions.iter().map(|(version, _)| {
+            i64::from(version.number)
+                * if marks_deleted && version.slot.is_deleted { -1 } else { 1 }
+        });
+        json(&self.parameters.page(numbers))
     }
 
     pub(super) async fn read_version(
@@ -61,12 +70,46 @@ impl Request<'_> {
     }
 
     pub(super) async fn register(&self, subject: &str, body: String) -> Result<String> {
-        let Submitted { draft, id, number, .. } = self.submitted(Write, subject, body).await?;
-        if id.is_some() {
-            // Ids belong to all subjects.
-            self.authorize(Alter, "")?;
+        let Submitted { mut draft, id, mut place, .. } =
+            self.submitted(Write, subject, body).await?;
+        if draft.content.text.is_empty() {
+            let next = self.take_latest_text(&mut draft).await?;
+            place = if matches!(place, Place::Number(_)) { place } else { next };
         }
-        self.version_of(Edit::Register { draft, id, number }).await
+        let is_forced = self.parameters.flag("force");
+        if is_forced {
+            // It has the effect of the level NONE.
+            self.authorize(AlterConfigs, subject)?;
+        }
+        let number = if let Place::Number(number) = place { Some(number) } else { None };
+        let edit = match id {
+            // Ids belong to all subjects.
+            Some(_) => self.authorize(Alter, "").map(|()| Edit::Register { draft, id, number })?,
+            None if place == Place::Any && !is_forced => Edit::Register { draft, id, number },
+            None => Edit::RegisterAt { draft, place, is_forced },
+        };
+        self.version_of(edit).await
+    }
+
+    /// Completes a draft that has only metadata or rules. Returns the version that it becomes, so
+    /// that it cannot undo a registration that comes in between.
+    async fn take_latest_text(&self, draft: &mut Draft) -> Result<Place> {
+        let (version, entry) = self.client.version(&draft.subject, None, false).await?;
+        let latest = entry.content.ok_or_else(unexpected)?;
+        let own = draft.content.extras().clone();
+        let old = latest.extras().clone();
+        let extras = Extras {
+            metadata: own.metadata.or(old.metadata),
+            rule_set: own.rule_set.or(old.rule_set),
+            references: old.references,
+        };
+        draft.content = Content::new(latest.format, &*latest.text, extras);
+        if draft.content == *latest {
+            return Ok(Place::Number(version.number));
+        }
+        let (last, _) = self.client.version(&draft.subject, None, true).await?;
+        let is_current = last.number == version.number || last.slot.is_deleted;
+        Ok(Place::Number(if is_current { last.number } else { version.number } + 1))
     }
 
     pub(super) async fn find(&self, subject: &str, body: String) -> Result<String> {
@@ -84,11 +127,15 @@ impl Request<'_> {
         let Submitted { mut draft, unregistered, .. } =
             self.submitted(Describe, subject, body).await?;
         draft.unregistered = unregistered;
-        let Outcome::Checked(messages) = self.client.edit(Edit::Check { draft, against }).await?
-        else {
-            return Err(unexpected());
+        let is_verbose = self.parameters.flag("verbose");
+        let messages = match self.client.edit(Edit::Check { draft, against }).await {
+            Ok(Outcome::Checked(messages)) => messages,
+            Err(invalid) if is_verbose && invalid.error_code == INVALID_SCHEMA => {
+                vec![invalid.message]
+            }
+            other => return other.and(Err(unexpected())),
         };
-        match self.parameters.flag("verbose") {
+        match is_verbose {
             true => json(&object!({"is_compatible": messages.is_empty(), "messages": messages})),
             false => json(&object!({"is_compatible": messages.is_empty()})),
         }

@@ -1,22 +1,23 @@
-//! The registrations and the parsed schemas that a broker's producers have used.
+//! What the registry has confirmed of the schemas that a broker's producers use.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use synod_schemas::{Schema, SchemaKey};
+use synod_schemas::{Guid, SchemaKey};
 
 use crate::client::Client;
+use crate::lru::Lru;
 use crate::query::{Answer, Query};
 
-/// A registration that is in use is checked again this often, so a permanent deletion takes effect.
-const REFRESH_MS: u64 = 10_000;
+/// An older confirmation no longer counts, so a permanent deletion takes effect.
+const EXPIRY_MS: u64 = 10_000;
 
-/// For how long topics that only count leave an unavailable registry alone.
+/// A registration that is in use is confirmed again this often, and no batch waits for that.
+const REFRESH_MS: u64 = EXPIRY_MS / 2;
+
+/// For how long an unavailable registry is left alone. Meanwhile nothing expires.
 const PAUSE_MS: u64 = 5000;
 
-/// At either limit, that part of the cache is emptied. A parsed schema is many times its text.
-const REGISTRATION_COUNT: usize = 20_000;
-const TEXT_SIZE: usize = 4 << 20;
+const MAX_COUNT: usize = 20_000;
 
 /// A schema under a subject, or under any.
 pub(super) type Registration = (SchemaKey, Option<String>);
@@ -26,62 +27,66 @@ pub(super) struct Cache(Mutex<Cached>);
 
 #[derive(Debug, Default)]
 struct Cached {
-    /// With the time at which each was last checked.
-    registrations: BTreeMap<Registration, u64>,
-    /// A key never changes its schema, so these are never stale.
-    schemas: BTreeMap<SchemaKey, Arc<Schema>>,
-    text_size: usize,
+    registrations: Lru<Registration, Checked, MAX_COUNT>,
+    /// The id of each GUID, and when it expires.
+    ids: Lru<Guid, (u32, u64), MAX_COUNT>,
     paused_until_ms: u64,
+}
+
+#[derive(Debug)]
+struct Checked {
+    confirmed_ms: u64,
+    requested_ms: u64,
 }
 
 impl Cache {
     /// `Some` if it is registered: whether the caller is to refresh it.
     pub(super) fn registration(&self, registration: &Registration, now_ms: u64) -> Option<bool> {
         let mut cached = self.lock();
-        let checked_ms = cached.registrations.get_mut(registration)?;
-        let is_stale = now_ms >= *checked_ms + REFRESH_MS;
-        if is_stale {
-            *checked_ms = now_ms;
+        let is_paused = now_ms < cached.paused_until_ms;
+        let checked = cached.registrations.get(registration)?;
+        let is_due = now_ms >= checked.requested_ms + REFRESH_MS;
+        if is_due {
+            checked.requested_ms = now_ms;
         }
-        Some(is_stale)
+        (is_paused || now_ms < checked.confirmed_ms + EXPIRY_MS).then_some(is_due)
     }
 
-    pub(super) fn add_registration(&self, registration: Registration, now_ms: u64) {
+    pub(super) fn set_registration(&self, it: Registration, is_registered: bool, now_ms: u64) {
         let registrations = &mut self.lock().registrations;
-        if registrations.len() >= REGISTRATION_COUNT {
-            registrations.clear();
+        match is_registered {
+            true => {
+                registrations.insert(it, Checked { confirmed_ms: now_ms, requested_ms: now_ms }, 1)
+            }
+            false => registrations.remove(&it),
         }
-        registrations.insert(registration, now_ms);
     }
 
-    /// No batch waits for this, and nothing changes while the registry is unavailable.
-    pub(super) fn refresh(self: &Arc<Self>, client: &Client, stale: Vec<Registration>) {
-        if stale.is_empty() {
+    pub(super) fn refresh(self: &Arc<Self>, client: &Client, due: Vec<Registration>) {
+        if due.is_empty() {
             return;
         }
         let cache = self.clone();
-        client.query_later(Query::Registered(stale.clone()), move |answer| {
+        let now_ms = client.now_ms();
+        client.query_later(Query::Registered(due.clone()), move |answer| {
             let Answer::Registered(verdicts) = answer else { return };
-            for (deleted, _) in
-                stale.iter().zip(verdicts).filter(|(_, is_registered)| !is_registered)
-            {
-                cache.lock().registrations.remove(deleted);
+            for (registration, is_registered) in due.into_iter().zip(verdicts) {
+                cache.set_registration(registration, is_registered, now_ms);
             }
         });
     }
 
-    pub(super) fn schema(&self, key: SchemaKey) -> Option<Arc<Schema>> {
-        self.lock().schemas.get(&key).cloned()
+    /// The id of a GUID, and whether the GUID may come to stand for another.
+    pub(super) fn id(&self, guid: Guid, now_ms: u64) -> Option<(u32, bool)> {
+        let mut cached = self.lock();
+        let is_paused = now_ms < cached.paused_until_ms;
+        let (id, expiry_ms) = *cached.ids.get(&guid)?;
+        (is_paused || now_ms < expiry_ms).then_some((id, expiry_ms != u64::MAX && !is_paused))
     }
 
-    pub(super) fn add_schema(&self, key: SchemaKey, schema: Arc<Schema>, text_size: usize) {
-        let mut cached = self.lock();
-        if cached.text_size > TEXT_SIZE {
-            cached.schemas.clear();
-            cached.text_size = 0;
-        }
-        cached.text_size += text_size;
-        cached.schemas.insert(key, schema);
+    pub(super) fn set_id(&self, guid: Guid, id: u32, has_references: bool, now_ms: u64) {
+        let expiry_ms = if has_references { now_ms + EXPIRY_MS } else { u64::MAX };
+        self.lock().ids.insert(guid, (id, expiry_ms), 1);
     }
 
     pub(super) fn pause(&self, now_ms: u64) {
@@ -94,5 +99,33 @@ impl Cache {
 
     fn lock(&self) -> MutexGuard<'_, Cached> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn registration_is_refreshed_once_and_expires_unless_the_registry_is_unavailable() {
+        let cache = Cache::default();
+        let registration = (SchemaKey::Id(1), None);
+        cache.set_registration(registration.clone(), true, 0);
+        let at = |now_ms| cache.registration(&registration, now_ms);
+        let expected = [Some(false), Some(true), Some(false), None];
+        assert_eq!([1, REFRESH_MS, REFRESH_MS + 1, EXPIRY_MS].map(at), expected);
+        cache.pause(EXPIRY_MS);
+        assert_eq!([EXPIRY_MS, EXPIRY_MS + PAUSE_MS].map(at), [Some(false), None]);
+    }
+
+    #[test]
+    fn only_the_id_of_a_guid_with_references_expires() {
+        let cache = Cache::default();
+        let [plain, referring] = [1, 2].map(|byte| Guid([byte; 16]));
+        cache.set_id(plain, 1, false, 0);
+        cache.set_id(referring, 2, true, 0);
+        let at = |now_ms| [plain, referring].map(|guid| cache.id(guid, now_ms));
+        assert_eq!(at(0), [Some((1, false)), Some((2, true))]);
+        assert_eq!(at(EXPIRY_MS), [Some((1, false)), None]);
     }
 }

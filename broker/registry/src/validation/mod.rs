@@ -2,7 +2,7 @@
 //!
 //! A scan of a batch never waits: it lists what it would have to know, the leader is asked, and the
 //! batch is scanned again. Only positive answers are cached, because a producer may register a
-//! schema and use it at once.
+//! schema and use it at once. For the same reason, no batch is rejected on the word of a cached id.
 
 mod cache;
 mod scan;
@@ -44,7 +44,7 @@ pub struct Validator {
 impl Validator {
     /// It takes no memory until it is used.
     pub fn new(client: &Client) -> Validator {
-        Validator { client: client.with_timeout(TIMEOUT_MS), cache: Arc::default() }
+        Validator { client: client.clone(), cache: Arc::default() }
     }
 
     /// Checks records for `topic`. It takes less than a millisecond of the caller's thread.
@@ -57,7 +57,8 @@ impl Validator {
         rules: SchemaValidation,
         records: &RecordIter,
     ) -> Result<Report, ApiError> {
-        let mut facts = Facts::new(self.cache.clone(), self.client.now_ms());
+        let mut facts = Facts::new(self.cache.clone(), &self.client);
+        let mut has_failed = false;
         for scan_count in 0.. {
             let brief = (scan_count < BRIEF_SCAN_COUNT)
                 .then(|| Scan::new(topic, rules, &mut facts).run_briefly(records));
@@ -75,28 +76,30 @@ impl Validator {
                 }
             };
             self.cache.refresh(&self.client, std::mem::take(&mut facts.stale));
+            if rules.rejects && report.count > 0 {
+                facts.doubt_cached_ids();
+            }
             if facts.is_complete() {
                 return Ok(report);
             }
-            if rules.rejects {
-                Box::pin(learn(&self.client, &mut facts)).await?;
-            } else if !Box::pin(self.learn_if_available(&mut facts)).await {
+            // A topic that only counts must not wait for the registry, nor fail with it.
+            let was_paused = self.cache.is_paused(self.client.now_ms());
+            if (was_paused || has_failed) && !rules.rejects {
                 return Ok(report);
+            }
+            // Before a batch waits for the registry, what has only expired gets another chance.
+            let waits = rules.rejects && (was_paused || has_failed);
+            let client = self.client.with_timeout(if waits { TIMEOUT_MS } else { 0 });
+            if let Err(fault) = Box::pin(learn(&client, &mut facts)).await {
+                self.cache.pause(self.client.now_ms());
+                if waits {
+                    return Err(fault);
+                }
+                has_failed = true;
+                facts = Facts::new(self.cache.clone(), &self.client);
             }
         }
         Err(unexpected())
-    }
-
-    /// A topic that only counts must not wait for the registry, nor fail with it.
-    async fn learn_if_available(&self, facts: &mut Facts) -> bool {
-        if self.cache.is_paused(self.client.now_ms()) {
-            return false;
-        }
-        let is_learned = learn(&self.client.with_timeout(0), facts).await.is_ok();
-        if !is_learned {
-            self.cache.pause(self.client.now_ms());
-        }
-        is_learned
     }
 }
 
@@ -112,13 +115,12 @@ async fn learn(client: &Client, facts: &mut Facts) -> Result<()> {
         }
     }
     for key in std::mem::take(&mut facts.wanted_schemas) {
-        let Some(content) = client.entry(key).await?.and_then(|entry| entry.content) else {
-            facts.learn_schema(key, Err("it has been deleted".into()), 0);
+        let Some(entry) = client.entry(key).await? else {
+            facts.learn_schema(key, Err("it has been deleted".into()));
             continue;
         };
-        let size = content.size() * (1 + content.extras().references.len());
-        let parsed = client.parse(content).await?;
-        facts.learn_schema(key, parsed.map(Arc::new).map_err(|invalid| invalid.message), size);
+        facts.learn_id(key, &entry);
+        facts.learn_schema(key, client.schema(&entry).await?.map_err(|invalid| invalid.message));
     }
     Ok(())
 }

@@ -11,26 +11,30 @@ use synod_wire::batch::RecordIter;
 
 use super::Report;
 use super::cache::{Cache, Registration};
+use crate::client::Client;
+use crate::content::Entry;
+use crate::parsed::Parsed;
 use crate::query::PAGE_LENGTH;
 
 /// Most records that a report lists.
 const LISTED_COUNT: usize = 100;
 
-/// The largest batch that can be checked in a millisecond: its ids, or its payloads of a format.
-fn brief_size(format: Option<Format>) -> usize {
-    match format {
-        None => 2 << 20,
-        Some(Format::Avro) => 1 << 20,
-        Some(Format::Protobuf) => 32 << 10,
-        // Its time is not linear.
-        Some(Format::Json) => 0,
-    }
-}
+/// The largest batch whose ids can be checked in a millisecond.
+const BRIEF_SIZE: usize = 2 << 20;
+
+/// The steps of checking payloads that take about a millisecond.
+const BRIEF_STEPS: usize = 330_000;
+
+/// The steps of finding the subject of one record by the name of its type.
+const NAMING_STEPS: usize = 100;
 
 /// What is known for one batch, negative answers included, and what is still wanted.
 pub(super) struct Facts {
     cache: Arc<Cache>,
+    parsed: Arc<Parsed>,
     now_ms: u64,
+    /// The GUIDs whose cached ids were used, and may be out of date.
+    doubtful: BTreeSet<SchemaKey>,
     registrations: BTreeMap<Registration, bool>,
     schemas: BTreeMap<SchemaKey, Result<Arc<Schema>, String>>,
     pub(super) wanted_registrations: BTreeSet<Registration>,
@@ -48,10 +52,12 @@ enum Stop {
 }
 
 impl Facts {
-    pub(super) fn new(cache: Arc<Cache>, now_ms: u64) -> Facts {
+    pub(super) fn new(cache: Arc<Cache>, client: &Client) -> Facts {
         Facts {
             cache,
-            now_ms,
+            parsed: client.parsed.clone(),
+            now_ms: client.now_ms(),
+            doubtful: BTreeSet::new(),
             registrations: BTreeMap::new(),
             schemas: BTreeMap::new(),
             wanted_registrations: BTreeSet::new(),
@@ -65,22 +71,33 @@ impl Facts {
     }
 
     pub(super) fn learn_registration(&mut self, registration: Registration, is_registered: bool) {
-        if is_registered {
-            self.cache.add_registration(registration.clone(), self.now_ms);
-        }
+        self.cache.set_registration(registration.clone(), is_registered, self.now_ms);
         self.registrations.insert(registration, is_registered);
     }
 
-    pub(super) fn learn_schema(
-        &mut self,
-        key: SchemaKey,
-        schema: Result<Arc<Schema>, String>,
-        size: usize,
-    ) {
-        if let Ok(schema) = &schema {
-            self.cache.add_schema(key, schema.clone(), size);
+    pub(super) fn learn_id(&self, key: SchemaKey, entry: &Entry) {
+        if let (SchemaKey::Guid(guid), Some(content)) = (key, &entry.content) {
+            let has_references = !content.extras().references.is_empty();
+            self.cache.set_id(guid, entry.id, has_references, self.now_ms);
         }
+    }
+
+    pub(super) fn learn_schema(&mut self, key: SchemaKey, schema: Result<Arc<Schema>, String>) {
         self.schemas.insert(key, schema);
+    }
+
+    pub(super) fn doubt_cached_ids(&mut self) {
+        self.wanted_schemas.append(&mut self.doubtful);
+    }
+
+    fn cached_schema(&mut self, key: SchemaKey) -> Option<Arc<Schema>> {
+        let (id, may_change) = match key {
+            SchemaKey::Id(id) => (id, false),
+            SchemaKey::Guid(guid) => self.cache.id(guid, self.now_ms)?,
+        };
+        let schema = self.parsed.get(id)?;
+        self.doubtful.extend(may_change.then_some(key));
+        Some(schema)
     }
 
     fn require(&mut self, registration: Registration) -> Result<(), Stop> {
@@ -106,7 +123,7 @@ impl Facts {
     }
 
     fn schema(&mut self, key: SchemaKey) -> Result<Arc<Schema>, Stop> {
-        match self.schemas.get(&key).cloned().or_else(|| self.cache.schema(key).map(Ok)) {
+        match self.schemas.get(&key).cloned().or_else(|| self.cached_schema(key).map(Ok)) {
             Some(Ok(schema)) => Ok(schema),
             Some(Err(reason)) => {
                 Err(Stop::Violation(format!("has schema {key}, which cannot be used: {reason}")))
@@ -123,8 +140,8 @@ pub(super) struct Scan<'a> {
     topic: &'a str,
     rules: SchemaValidation,
     facts: &'a mut Facts,
-    /// The size of the batch, if the scan must be brief.
-    brief_size: Option<usize>,
+    /// Set if the scan must be brief.
+    steps_left: Option<usize>,
 }
 
 /// The keys or the values.
@@ -138,13 +155,13 @@ struct Part {
 
 impl<'a> Scan<'a> {
     pub(super) fn new(topic: &'a str, rules: SchemaValidation, facts: &'a mut Facts) -> Scan<'a> {
-        Scan { topic, rules, facts, brief_size: None }
+        Scan { topic, rules, facts, steps_left: None }
     }
 
     /// `None` if that would take too long.
     pub(super) fn run_briefly(mut self, records: &RecordIter) -> Option<Report> {
-        self.brief_size = Some(records.data().len());
-        self.scan(records.clone())
+        self.steps_left = Some(BRIEF_STEPS);
+        (records.data().len() <= BRIEF_SIZE).then(|| self.scan(records.clone()))?
     }
 
     pub(super) fn run(mut self, records: &RecordIter) -> Report {
@@ -152,7 +169,6 @@ impl<'a> Scan<'a> {
     }
 
     fn scan(&mut self, mut records: RecordIter) -> Option<Report> {
-        self.check_speed(None).ok()?;
         let part =
             |name, naming: Option<_>| naming.map(|naming| Part { name, naming, passed: None });
         let mut keys = part("key", self.rules.key);
@@ -173,7 +189,7 @@ impl<'a> Scan<'a> {
                 Err(Stop::Unknown) => {}
                 // Messages take far longer than checks.
                 Err(Stop::Violation(_))
-                    if self.brief_size.is_some() && report.count > PAGE_LENGTH as u64 =>
+                    if self.steps_left.is_some() && report.count > PAGE_LENGTH as u64 =>
                 {
                     return None;
                 }
@@ -209,7 +225,7 @@ impl<'a> Scan<'a> {
         let checked = match &part.passed {
             Some((passed, None)) if *passed == key => return Ok(()),
             Some((passed, Some(schema))) if *passed == key => {
-                check_payload(schema, key, &joined(data))
+                self.check_payload(schema, key, &joined(data))
             }
             _ => self.check_first(part, key, &joined(data)),
         };
@@ -228,8 +244,10 @@ impl<'a> Scan<'a> {
         let format = schema.schema_type();
         // Each Protobuf record names its own type.
         let is_named_by_data = part.naming != SubjectNaming::Topic && format == Format::Protobuf;
-        self.check_speed((self.rules.checks_payload || is_named_by_data).then_some(format))?;
         if part.naming != SubjectNaming::Topic {
+            if let Some(steps_left) = &mut self.steps_left {
+                *steps_left = steps_left.checked_sub(NAMING_STEPS).ok_or(Stop::Slow)?;
+            }
             let name = schema.record_name(data);
             let name = name.ok_or_else(|| {
                 Stop::Violation(format!("has schema {key}, whose type has no name"))
@@ -243,15 +261,16 @@ impl<'a> Scan<'a> {
         }
         let checking = self.rules.checks_payload.then_some(schema);
         part.passed = (!is_named_by_data).then(|| (key, checking.clone()));
-        checking.map_or(Ok(()), |schema| check_payload(&schema, key, data))
+        checking.map_or(Ok(()), |schema| self.check_payload(&schema, key, data))
     }
 
-    fn check_speed(&self, format: Option<Format>) -> Result<(), Stop> {
-        if self.brief_size.is_some_and(|size| size > brief_size(format)) {
-            Err(Stop::Slow)
-        } else {
-            Ok(())
-        }
+    #[inline]
+    fn check_payload(&mut self, schema: &Schema, key: SchemaKey, data: &[u8]) -> Result<(), Stop> {
+        let checked = match &mut self.steps_left {
+            Some(steps_left) => schema.check_within(data, steps_left).ok_or(Stop::Slow)?,
+            None => schema.check(data),
+        };
+        checked.map_err(|reason| Stop::Violation(format!("does not fit schema {key}: {reason}")))
     }
 }
 
@@ -268,11 +287,4 @@ impl Part {
 #[inline]
 fn joined([indexes, payload]: [&[u8]; 2]) -> Cow<'_, [u8]> {
     if indexes.is_empty() { payload.into() } else { [indexes, payload].concat().into() }
-}
-
-#[inline]
-fn check_payload(schema: &Schema, key: SchemaKey, data: &[u8]) -> Result<(), Stop> {
-    schema
-        .check(data)
-        .map_err(|reason| Stop::Violation(format!("does not fit schema {key}: {reason}")))
 }

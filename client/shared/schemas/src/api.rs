@@ -78,6 +78,7 @@ named! {
         ReadWrite = "READWRITE",
         ReadOnly = "READONLY",
         Import = "IMPORT",
+        ReadOnlyOverride = "READONLY_OVERRIDE",
     }
 }
 
@@ -103,6 +104,18 @@ impl Format {
     /// Old clients reject a `schemaType` in a response.
     fn is_avro(&self) -> bool {
         *self == Format::Avro
+    }
+}
+
+impl Mode {
+    /// The mode that applies to a subject.
+    pub fn effective(own: Option<Mode>, global: Option<Mode>) -> Mode {
+        global.filter(|mode| *mode == Mode::ReadOnlyOverride).or(own).or(global).unwrap_or_default()
+    }
+
+    /// Whether it rejects all changes.
+    pub fn is_read_only(self) -> bool {
+        matches!(self, Mode::ReadOnly | Mode::ReadOnlyOverride)
     }
 }
 
@@ -158,6 +171,8 @@ pub struct Registered {
     pub schema: String,
     #[serde(skip_serializing_if = "is_default")]
     pub deleted: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_id: Option<u32>,
 }
 
 /// The settings of a subject, or of the whole registry. Unset ones are inherited.
@@ -178,6 +193,20 @@ impl Config {
             compatibility_level: self.compatibility_level.or(other.compatibility_level),
             compatibility_policy: self.compatibility_policy.or(other.compatibility_policy),
             normalize: self.normalize.or(other.normalize),
+        }
+    }
+
+    /// Drops the settings that are set in `other`.
+    #[must_use]
+    pub fn without(self, other: Config) -> Config {
+        Config {
+            compatibility_level: self
+                .compatibility_level
+                .filter(|_| other.compatibility_level.is_none()),
+            compatibility_policy: self
+                .compatibility_policy
+                .filter(|_| other.compatibility_policy.is_none()),
+            normalize: self.normalize.filter(|_| other.normalize.is_none()),
         }
     }
 }
