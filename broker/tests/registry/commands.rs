@@ -133,7 +133,7 @@ fn console_decodes_without_a_setting_encodes_json_and_shows_differences() {
     produced.has(&["--encode"]);
     browser.open("record?name=t&partition=0&offset=0").has(&["Avro, schema 1", "41"]);
     registry.register(HOSTILE, &order(&[]));
-    registry.register(HOSTILE, &order(&["<img src=x>"]));
+    registry.register(HOSTILE, &order(&["a"]).replace(r#""a","#, r#""a","doc":"<img src=x>","#));
     browser.open("schemas").has(&["t-value", "BACKWARD"]);
     let page = browser.open(&format!("schema?name={}", encoded(HOSTILE)));
     page.has(&["Version 2", "Changes since version 1", "Compare with version 2"]);
@@ -166,4 +166,27 @@ fn comment_ends_at_a_carriage_return_and_an_empty_file_is_an_error() {
         output.contains("message Order") && output.contains("empty.proto is empty"),
         "{output}"
     );
+}
+
+#[test]
+fn two_files_with_one_name_are_not_taken_for_each_other() {
+    let site = Site::new();
+    let (_broker, registry, cli) = start(&[]);
+    site.run("mkdir user item");
+    for (folder, of) in [("user", "string"), ("item", "integer")] {
+        site.write(&format!("{folder}/id.json"), &format!(r#"{{"type": "{of}"}}"#));
+        site.write(
+            &format!("{folder}/{folder}.json"),
+            r#"{"properties": {"id": {"$ref": "id.json"}}}"#,
+        );
+    }
+    site.write(
+        "order.json",
+        r#"{"allOf": [{"$ref": "user/user.json"}, {"$ref": "item/item.json"}]}"#,
+    );
+    let output = shell(&site, &cli.0, "synod schema register o order.json || echo exit $?");
+    for words in ["user/id.json", "item/id.json", "exit 1"] {
+        assert!(output.contains(words), "{output}");
+    }
+    assert_eq!(registry.get("/subjects"), serde_json::json!([]));
 }

@@ -70,7 +70,7 @@ pub(super) async fn config(args: ConfigArgs) -> Result<(), Failure> {
     if args.reset {
         remove(&api, &mode_path).await?;
     }
-    set_mode(args.mode != Some(Mode::ReadOnly)).await?;
+    set_mode(!args.mode.is_some_and(Mode::is_read_only)).await?;
     if args.reset {
         remove(&api, &config_path).await?;
     }
@@ -82,7 +82,7 @@ pub(super) async fn config(args: ConfigArgs) -> Result<(), Failure> {
     if change != Config::default() {
         api.send::<Value>("PUT", &config_path, &change).await?;
     }
-    set_mode(args.mode == Some(Mode::ReadOnly)).await?;
+    set_mode(args.mode.is_some_and(Mode::is_read_only)).await?;
     let config: Config = api.read(&format!("{config_path}?defaultToGlobal=true")).await?;
     let mode: Value = api.read(&format!("{mode_path}?defaultToGlobal=true")).await?;
     let settings = SchemaSettings {

@@ -46,6 +46,8 @@ pub(super) struct Part {
     /// The texts of all that it needs.
     pub(super) needed: Vec<Source>,
     pub(super) registered: Option<Reference>,
+    /// The file without links in its path.
+    file: Option<PathBuf>,
 }
 
 struct Loader<'a> {
@@ -96,9 +98,14 @@ impl Loader<'_> {
                 path.display()
             ));
         }
-        self.open.push(identity);
-        let mut part =
-            Part { source, references: Vec::new(), needed: Vec::new(), registered: None };
+        self.open.push(identity.clone());
+        let mut part = Part {
+            source,
+            references: Vec::new(),
+            needed: Vec::new(),
+            registered: None,
+            file: Some(identity),
+        };
         loop {
             let ParseError { message, missing } =
                 match Schema::new(self.format, &part.source.text, &part.needed) {
@@ -111,14 +118,7 @@ impl Loader<'_> {
             let invalid = || format!("{}: {message}", path.display());
             let name =
                 missing.filter(|name| !part.references.contains(name)).ok_or_else(invalid)?;
-            if self.parts.iter().all(|known| known.source.name != name) {
-                let other = self.locate(path, &name).ok_or_else(|| {
-                    format!("{}; no neighbouring file has it (see -I and --reference)", invalid())
-                })?;
-                let text = read_schema(&other)?;
-                let loaded = self.load(&other, Source { name: name.clone(), text })?.1;
-                self.parts.push(loaded);
-            }
+            self.load_part(path, &name, invalid)?;
             for known in self.parts.iter().filter(|known| known.source.name == name) {
                 for source in known.needed.iter().chain([&known.source]) {
                     if part.needed.iter().all(|other| other.name != source.name) {
@@ -128,6 +128,51 @@ impl Loader<'_> {
             }
             part.references.push(name);
         }
+    }
+
+    /// Loads what the file `from` refers to, unless that was done.
+    fn load_part(
+        &mut self,
+        from: &Path,
+        name: &str,
+        invalid: impl Fn() -> String,
+    ) -> Result<(), String> {
+        let named = |parts: &[Part]| parts.iter().position(|known| known.source.name == name);
+        let found = self.locate(from, name);
+        if named(&self.parts).is_none() {
+            let file = found.as_ref().ok_or_else(|| {
+                format!("{}; no neighbouring file has it (see -I and --reference)", invalid())
+            })?;
+            let source = Source { name: name.into(), text: read_schema(file)? };
+            let loaded = self.load(file, source)?.1;
+            self.parts.push(loaded);
+        }
+        let found = found.and_then(|path| fs::canonicalize(path).ok());
+        let Some((found, index)) = found.zip(named(&self.parts)) else { return Ok(()) };
+        let known = &self.parts[index];
+        if let Some(file) = known.file.as_ref().filter(|file| **file != found)
+            && read_schema(&found)? != known.source.text
+        {
+            return Err(format!(
+                "{name} stands for both {} and {}, but a schema has one reference of each name; \
+                 refer to one of them by another path",
+                file.display(),
+                found.display()
+            ));
+        }
+        let is_other_url = |other: &&Part| {
+            let names = [name, &other.source.name];
+            names[0] != names[1]
+                && names.iter().all(|it| it.contains("://"))
+                && other.file.as_ref() == Some(&found)
+        };
+        self.parts.iter().find(is_other_url).map_or(Ok(()), |other| {
+            let other = &other.source.name;
+            Err(format!(
+                "{other} and {name} both lead to {}; pass -I or --reference",
+                found.display()
+            ))
+        })
     }
 
     fn locate(&self, from: &Path, name: &str) -> Option<PathBuf> {
@@ -140,19 +185,34 @@ impl Loader<'_> {
                 .chain(own.ancestors())
                 .map(|root| root.join(name))
                 .find(|path| path.is_file()),
-            Format::Json => {
-                let relative = if name.contains("://") { name.rsplit('/').next()? } else { name };
-                [own]
-                    .into_iter()
-                    .chain(included)
-                    .map(|root| root.join(relative))
-                    .find(|path| path.is_file())
+            // The longest end of a URL's path counts, and the file must not have another `$id`.
+            Format::Json if let Some((_, path)) = name.split_once("://") => {
+                let ends = path.match_indices('/').map(|(at, _)| &path[at + 1..]);
+                let paths = ends.flat_map(|end| {
+                    let depth = end.matches('/').count();
+                    own.ancestors()
+                        .take(depth + 1)
+                        .chain(included.clone())
+                        .map(move |root| root.join(end))
+                });
+                paths.into_iter().find(|path| path.is_file() && !has_other_id(path, name))
             }
+            Format::Json => [own]
+                .into_iter()
+                .chain(included)
+                .map(|root| root.join(name))
+                .find(|path| path.is_file()),
             Format::Avro => {
                 [own].into_iter().chain(included).find_map(|root| find_avro_type(root, name))
             }
         }
     }
+}
+
+fn has_other_id(file: &Path, url: &str) -> bool {
+    let schema: serde_json::Value =
+        serde_json::from_str(&read_text(file).unwrap_or_default()).unwrap_or_default();
+    schema["$id"].as_str().is_some_and(|id| id.contains("://") && id.trim_end_matches('#') != url)
 }
 
 /// Searches a directory, and then those below it.
@@ -195,6 +255,7 @@ async fn registered_part(api: &Api, option: &str) -> Result<Part, Failure> {
         needed: api.sources(&found.references, "").await?,
         source: Source { name: name.into(), text: found.schema },
         references: Vec::new(),
+        file: None,
         registered: Some(Reference {
             name: name.into(),
             subject: subject.into(),

@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::Args;
 use futures_util::{StreamExt, stream};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use synod_schemas::api::{Bundle, Config, Imported, Reference, Registered};
 use synod_schemas::limits::REFERENCE_COUNT;
-use synod_schemas::{Schema, Source};
+use synod_schemas::{Format, Schema, Source};
 
 use super::export::read_directory;
 use super::{connect, subject_path};
@@ -20,6 +22,9 @@ use crate::terminal::progress::Progress;
 
 /// Subjects that are read at once.
 const CONCURRENCY: usize = 8;
+
+/// The pauses before a request to a busy source is repeated, in milliseconds.
+const PAUSES_MS: [u64; 7] = [250, 500, 1000, 2000, 4000, 8000, 16_000];
 
 /// One request has at most so many rows, and takes no further schema at so many bytes.
 const ROW_COUNT: usize = 1000;
@@ -114,8 +119,29 @@ pub(super) async fn run(args: ImportArgs) -> Result<(), Failure> {
     }
 }
 
+/// Repeats a request while the source is busy.
+async fn read<T: DeserializeOwned>(source: &Api, path: &str) -> Result<T, RequestError> {
+    for pause_ms in PAUSES_MS {
+        match source.read(path).await {
+            Err(RequestError::Status(429 | 502..=504, _)) => {
+                tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+            }
+            result => return result,
+        }
+    }
+    source.read(path).await
+}
+
+/// `None` for the status 404.
+async fn find<T: DeserializeOwned>(source: &Api, path: &str) -> Result<Option<T>, RequestError> {
+    match read(source, path).await {
+        Err(error) if error.is_not_found() => Ok(None),
+        found => found.map(Some),
+    }
+}
+
 async fn read_registry(source: &Api) -> Result<Found, RequestError> {
-    let subjects: Vec<String> = source.read("/subjects?deleted=true").await?;
+    let subjects: Vec<String> = read(source, "/subjects?deleted=true").await?;
     let mut found = Found::default();
     found.read_config(source, "").await?;
     for (path, what) in [
@@ -124,19 +150,29 @@ async fn read_registry(source: &Api) -> Result<Found, RequestError> {
         ("/dek-registry/v1/keks", "encryption key"),
     ] {
         // Most registries lack these routes, and each says so in its own way.
-        let names: Vec<String> = source.read(path).await.unwrap_or_default();
+        let names: Vec<String> = read(source, path).await.unwrap_or_default();
         let names = names.iter().filter(|name| *name != ".");
         found
             .not_imported
             .extend(names.map(|name| format!("the {what} {name}: Synod has no {what}s")));
     }
     let mut progress = Progress::new("subjects read", Some(subjects.len() as u64));
-    let mut read = stream::iter(&subjects)
+    let mut parts = stream::iter(&subjects)
         .map(|subject| read_subject(source, subject))
         .buffered(CONCURRENCY)
         .enumerate();
-    while let Some((index, part)) = read.next().await {
-        let Found { bundle, not_imported, warnings } = part?;
+    while let Some((index, part)) = parts.next().await {
+        let Found { bundle, not_imported, warnings } = match part {
+            Ok(part) => part,
+            Err(error) => {
+                let subject = &subjects[index];
+                let count = subjects.len() - index - 1;
+                found.not_imported.push(format!(
+                    "subject '{subject}' and the {count} after it: {error}; run the import again"
+                ));
+                break;
+            }
+        };
         found.bundle.versions.extend(bundle.versions);
         found.bundle.configs.extend(bundle.configs);
         found.not_imported.extend(not_imported);
@@ -150,12 +186,18 @@ async fn read_subject(source: &Api, subject: &str) -> Result<Found, RequestError
     let mut found = Found::default();
     let path = format!("{}/versions", subject_path(subject));
     // In this order, a version that is registered meanwhile is not taken for a deleted one.
-    let all: Vec<u32> = source.find(&format!("{path}?deleted=true")).await?.unwrap_or_default();
-    let live: Vec<u32> = source.find(&path).await?.unwrap_or_default();
+    let all: Vec<u32> = find(source, &format!("{path}?deleted=true")).await?.unwrap_or_default();
+    let live: Vec<u32> = find(source, &path).await?.unwrap_or_default();
     for version in all {
-        match source.read::<Registered>(&format!("{path}/{version}?deleted=true")).await {
+        match read::<Registered>(source, &format!("{path}/{version}?deleted=true")).await {
             Ok(schema) => {
                 let deleted = !live.contains(&version);
+                found.warnings.extend(schema.rule_set.as_ref().map(|_| {
+                    format!(
+                        "version {version} of subject '{subject}' has rules, which are served to \
+                         clients, but which the registry does not execute"
+                    )
+                }));
                 found.bundle.versions.push(Registered {
                     subject: subject.into(),
                     version,
@@ -163,7 +205,7 @@ async fn read_subject(source: &Api, subject: &str) -> Result<Found, RequestError
                     ..schema
                 });
             }
-            Err(error @ RequestError::Status(403..=500, _)) => {
+            Err(error @ RequestError::Status(403..429 | 500, _)) => {
                 found
                     .not_imported
                     .push(format!("version {version} of subject '{subject}': {error}"));
@@ -178,18 +220,24 @@ async fn read_subject(source: &Api, subject: &str) -> Result<Found, RequestError
 impl Found {
     /// The empty subject is the whole registry.
     async fn read_config(&mut self, source: &Api, subject: &str) -> Result<(), RequestError> {
-        let path = if subject.is_empty() {
-            "/config".into()
-        } else {
-            format!("/config/{}", segment(subject))
-        };
-        let Some(members) = source.find::<Map<String, Value>>(&path).await? else { return Ok(()) };
+        let name =
+            if subject.is_empty() { String::new() } else { format!("/{}", segment(subject)) };
         let scope =
             if subject.is_empty() { "the registry".into() } else { format!("subject '{subject}'") };
+        // Not every registry has modes.
+        let mode: Value = read(source, &format!("/mode{name}")).await.unwrap_or_default();
+        if let Some(mode) = mode["mode"].as_str().filter(|mode| *mode != "READWRITE") {
+            self.warnings.push(format!("the mode {mode} of {scope} is not copied"));
+        }
+        let members = find::<Map<String, Value>>(source, &format!("/config{name}")).await?;
+        let Some(members) = members else { return Ok(()) };
         let known = ["compatibilityLevel", "compatibilityPolicy", "normalize"];
-        let is_set = |value: &Value| !matches!(value, Value::Null | Value::Bool(false));
-        for (name, _) in
-            members.iter().filter(|(name, value)| !known.contains(&name.as_str()) && is_set(value))
+        let is_set = |name: &str, value: &Value| {
+            !value.is_null() && *value != (name == "validateNewSchemas")
+        };
+        for (name, _) in members
+            .iter()
+            .filter(|(name, value)| !known.contains(&name.as_str()) && is_set(name, value))
         {
             self.warnings.push(format!(
                 "the setting {name} of {scope} is not supported, and has no effect here"
@@ -212,7 +260,12 @@ fn unparsable(versions: &[Registered]) -> Vec<String> {
     let warning = |version: &Registered| {
         let mut sources = Vec::new();
         add_sources(&by_place, &version.references, &mut Vec::new(), &mut sources);
-        let error = Schema::new(version.schema_type, &version.schema, &sources).err()?;
+        let error = match Schema::new(version.schema_type, &version.schema, &sources) {
+            Ok(schema) if version.schema_type == Format::Json => {
+                schema.check_registrable().err()?
+            }
+            parsed => parsed.err()?.message,
+        };
         Some(format!(
             "version {} of subject '{}' is served, but cannot be compared or used to check payloads: {error}",
             version.version, version.subject
