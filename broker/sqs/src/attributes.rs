@@ -21,7 +21,7 @@ const MAX_RETENTION: u64 = 14 * 86_400;
 /// The least retention of the topic. A new leader reads the recent deduplication ids from it.
 const MIN_RETENTION_MS: u64 = 600_000;
 
-/// Attributes that are accepted only with a value that turns them off.
+/// Attributes that have no effect. A policy or a key is rejected.
 pub(crate) const UNSUPPORTED: [&str; 3] =
     ["Policy", "KmsMasterKeyId", "KmsDataKeyReusePeriodSeconds"];
 
@@ -157,6 +157,10 @@ impl Changes {
             ENCRYPTION if is_off => drop(self.stored.insert(name.into(), "false".into())),
             "FifoQueue" if is_off && !is_fifo(queue) => {}
             _ if UNSUPPORTED.contains(&name) && is_off => {}
+            // Terraform always sends it. Without a key it has no effect.
+            "KmsDataKeyReusePeriodSeconds" => {
+                self.stored.insert(name.into(), number(name, value, &(60..=86_400))?.to_string());
+            }
             _ if UNSUPPORTED.contains(&name) => {
                 let advice = "Use ACLs for permissions, and an encrypted disk for encryption.";
                 return Err(Kind::UnsupportedOperation
@@ -249,6 +253,8 @@ mod tests {
             ("q.fifo", "ContentBasedDeduplication", "TRUE", None),
             ("q.fifo", "FifoQueue", "false", Some(Kind::InvalidAttributeValue)),
             ("q", "KmsMasterKeyId", "", None),
+            ("q", "KmsDataKeyReusePeriodSeconds", "300", None),
+            ("q", "KmsDataKeyReusePeriodSeconds", "59", Some(Kind::InvalidAttributeValue)),
             ("q", "KmsMasterKeyId", "key", Some(Kind::UnsupportedOperation)),
         ] {
             let found = change(queue, name, value).err().map(|error| error.kind);

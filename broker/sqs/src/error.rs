@@ -22,6 +22,7 @@ pub(crate) enum Kind {
     BatchRequestTooLong,
     EmptyBatchRequest,
     IncompleteSignature,
+    InternalFailure,
     InvalidAction,
     InvalidAttributeName,
     InvalidAttributeValue,
@@ -57,6 +58,7 @@ impl Kind {
             | Kind::RequestThrottled
             | Kind::SignatureDoesNotMatch => 403,
             Kind::ResourceNotFoundException => 404,
+            Kind::InternalFailure => 500,
             Kind::ServiceUnavailable => 503,
             _ => 400,
         }

@@ -81,6 +81,8 @@ fn as_json(fields: Fields) -> Result<Value> {
                 json.insert(plural(), pairs(value, "Name")?)
             }
             "Tag" => json.insert(plural(), pairs(value, "Key")?),
+            // The SDK for Java 1 has this name.
+            "Tags" if value.is_object() => json.insert(name, pairs(value, "Key")?),
             _ if name.ends_with("BatchRequestEntry") => {
                 let entries = items(value).into_iter().map(|entry| as_json(object(entry)?));
                 json.insert("Entries".into(), entries.collect::<Result<_>>()?)
@@ -144,6 +146,7 @@ mod tests {
             ("AttributeName=All&Entries=&TagKey=", r#"{"AttributeNames":["All"]}"#),
             ("Attribute.Name=a&Attribute.Value=1", r#"{"Attributes":{"a":"1"}}"#),
             ("Tag.1.Key=a.b&Tag.1.Value=1&Tag.2.Key=c", r#"{"Tags":{"a.b":"1","c":""}}"#),
+            ("Tags.1.Key=a&Tags.1.Value=1", r#"{"Tags":{"a":"1"}}"#),
             (
                 "SendMessageBatchRequestEntry.1.Id=a&SendMessageBatchRequestEntry.1.DelaySeconds=1\
                  &SendMessageBatchRequestEntry.1.MessageAttribute.1.Name=n\

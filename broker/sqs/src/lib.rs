@@ -46,7 +46,7 @@ pub fn respond(request: Request, client: &Client) -> LocalBoxFuture<'_, Response
     let is_json = request.headers().contains_key(TARGET);
     let admitted = admit(request, client);
     Box::pin(async move {
-        let (name, result) = run(admitted).await;
+        let (name, result) = run(admitted, client).await;
         let response = response(&name, &result, is_json);
         let error = result.err().map(|error| format!("{:?}", error.kind));
         client.note_request(&name, error.as_deref(), began.elapsed());
@@ -65,8 +65,10 @@ fn admit(request: Request, client: &Client) -> Result<(String, Call, Input)> {
         return Err(form::missing_action());
     }
     let authorization = Authorization::parse(&head);
-    let region =
-        authorization.as_ref().map_or("us-east-1", |authorization| authorization.region).to_owned();
+    let region = authorization
+        .as_ref()
+        .map_or("us-east-1", |authorization| &authorization.region)
+        .to_owned();
     let session = authenticate(authorization, &head, &body, client);
     let session = session.inspect_err(|error| client.note_failure(&error.message))?;
     let (name, input) =
@@ -89,13 +91,17 @@ fn admit(request: Request, client: &Client) -> Result<(String, Call, Input)> {
 }
 
 /// The name in the result is that of an operation of SQS, or else [`UNKNOWN`].
-async fn run(admitted: Result<(String, Call, Input)>) -> (String, Result<Value>) {
+async fn run(admitted: Result<(String, Call, Input)>, client: &Client) -> (String, Result<Value>) {
     let (name, call, input) = match admitted {
         Ok(admitted) => admitted,
         Err(error) => return (UNKNOWN.into(), Err(error)),
     };
     let result = match operation(&name, &call, input) {
-        Ok(output) => output.await,
+        Ok(output) => match client.take_fault(&name) {
+            None => output.await,
+            Some(500) => Err(Kind::InternalFailure.error("A test has asked for this error.")),
+            Some(_) => Err(Kind::RequestThrottled.error("A test has asked for this throttle.")),
+        },
         Err(error) if error.kind == Kind::InvalidAction => return (UNKNOWN.into(), Err(error)),
         Err(error) => Err(error),
     };
@@ -103,13 +109,13 @@ async fn run(admitted: Result<(String, Call, Input)>) -> (String, Result<Value>)
 }
 
 fn authenticate(
-    authorization: Result<Authorization<'_>>,
+    authorization: Result<Authorization>,
     head: &Parts,
     body: &[u8],
     client: &Client,
 ) -> Result<Session> {
     let unknown = match authorization
-        .map(|authorization| (client.access_key(authorization.key_id), authorization))
+        .map(|authorization| (client.access_key(&authorization.key_id), authorization))
     {
         Ok((Some((user, secret)), authorization)) => {
             authorization.verify(&secret, head, body, client.now_ms())?;

@@ -19,6 +19,12 @@ use crate::signature::sha256;
 /// The time of sending. A delayed message and a dead letter have a later timestamp.
 const SENT: &str = "synod-sqs-sent";
 
+/// When a delayed message is due.
+const DUE: &str = "synod-sqs-due";
+
+/// A record that was appended later after its due time is a copy, whose retention begins again.
+const DELIVERY_MS: u64 = 5000;
+
 /// The data types other than `String`, as a JSON object.
 const TYPES: &str = "synod-sqs-types";
 
@@ -89,10 +95,15 @@ pub(crate) fn outgoing(
     if !system.is_empty() {
         return Err(Error::invalid(format!("The only system attribute is {TRACE_ATTRIBUTE}.")));
     }
+    let mut headers = headers(own, now_ms, trace);
+    if delay > 0 {
+        let due_ms = now_ms.saturating_add_unsigned(delay * 1000);
+        headers.push((DUE.into(), Some(due_ms.to_string().into())));
+    }
     let job = NewJob {
         key: input.message_group_id.map(Bytes::from),
         value: Some(body.into()),
-        headers: headers(own, now_ms, trace),
+        headers,
         delay_ms: delay * 1000,
         deduplication_id,
     };
@@ -226,6 +237,19 @@ pub(crate) fn sequence_number(offset: u64) -> String {
 fn header<'a>(record: &'a Record, name: &str) -> Option<&'a str> {
     let (_, value) = record.headers.iter().rfind(|(key, _)| *key == name)?;
     text(value.as_ref()?)
+}
+
+/// Whether a delayed message was sent longer ago than its queue retains messages. The queue itself
+/// counts from the end of the delay, when the record was appended.
+pub(crate) fn has_expired(record: &Record, retention_ms: u64, now_ms: i64) -> bool {
+    let [Some(sent_ms), Some(due_ms)] =
+        [SENT, DUE].map(|it| header(record, it)?.parse::<i64>().ok())
+    else {
+        return false;
+    };
+    retention_ms > 0
+        && record.timestamp.abs_diff(due_ms) <= DELIVERY_MS
+        && sent_ms.saturating_add_unsigned(retention_ms) < now_ms
 }
 
 /// The message of a job, with the attributes that the request names. `arn` is that of a queue with

@@ -6,7 +6,7 @@ use synod_wire::jobs::{Each, Jobs, MAX_LOCK_MS, Outcome, ReceiveOptions};
 use crate::attributes::{Defaults, MAX_MESSAGE_SIZE};
 use crate::error::{Error, Kind, Result};
 use crate::input::{Call, Input, MAX_COUNT, required, within};
-use crate::message::{incoming, outgoing, required_ids, sequence_number};
+use crate::message::{has_expired, incoming, outgoing, required_ids, sequence_number};
 use crate::signature::sha256;
 
 /// The id of each entry, and its output so far.
@@ -59,7 +59,14 @@ pub(crate) async fn receive(call: &Call, input: Input) -> Result<Value> {
         takes_runs: is_fifo,
         decodes: info.requires_schemas(),
     };
-    let jobs = call.session.receive(&queue, options).await?;
+    let mut jobs = call.session.receive(&queue, options).await?;
+    let retention_ms = info.settings().max_age_ms;
+    let expired = jobs.extract_if(.., |job| has_expired(&job.record, retention_ms, call.now_ms));
+    let deletions = Vec::from_iter(expired.map(|job| (job.receipt, Outcome::Delete)));
+    if !deletions.is_empty() {
+        // If this fails, the next receive finds them again.
+        let _ = call.session.settle(&queue, deletions).await;
+    }
     let arn = call.arn("");
     let mut output = json!({});
     if !jobs.is_empty() {

@@ -1,9 +1,10 @@
-//! Verifies AWS Signature Version 4 in the `Authorization` header.
+//! Verifies AWS Signature Version 4 in the `Authorization` header, or in a presigned URL.
 
 use hyper::http::request::Parts;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use ring::{digest, hmac};
 use subtle::ConstantTimeEq;
+use synod_http::form;
 use synod_wire::schedule::parse_time;
 
 use crate::error::{Kind, Result};
@@ -20,14 +21,20 @@ const MAX_SKEW_MS: u64 = 15 * 60_000;
 const ENCODED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
+/// The longest time for which a presigned URL is valid, in seconds.
+const MAX_LIFETIME: u32 = 7 * 86_400;
+
 #[derive(Debug)]
-pub(crate) struct Authorization<'a> {
-    pub(crate) key_id: &'a str,
-    pub(crate) region: &'a str,
+pub(crate) struct Authorization {
+    pub(crate) key_id: String,
+    pub(crate) region: String,
     /// Date, region, service and a terminator.
-    scope: &'a str,
-    signed_headers: &'a str,
-    signature: &'a str,
+    scope: String,
+    signed_headers: String,
+    signature: String,
+    time: String,
+    /// For how long it is valid after that time.
+    lifetime_ms: u64,
 }
 
 /// Empty if the header is absent or is not text.
@@ -39,25 +46,53 @@ pub(crate) fn sha256(bytes: &[u8]) -> String {
     hex::encode(digest::digest(&digest::SHA256, bytes).as_ref())
 }
 
-impl<'a> Authorization<'a> {
-    pub(crate) fn parse(head: &'a Parts) -> Result<Self> {
-        match header(head, "authorization") {
-            "" => Err(Kind::MissingAuthenticationToken.error("The request is not signed.")),
-            text => Self::of(text).ok_or_else(|| {
-                Kind::IncompleteSignature
-                    .error(format!("Authorization is not an {ALGORITHM} signature for sqs."))
-            }),
-        }
+impl Authorization {
+    pub(crate) fn parse(head: &Parts) -> Result<Self> {
+        let query = head.uri.query().unwrap_or_default();
+        let parsed = match header(head, "authorization") {
+            "" if query.contains("X-Amz-Signature=") => Self::of_query(query),
+            "" => return Err(Kind::MissingAuthenticationToken.error("The request is not signed.")),
+            text => Self::of_header(text, header(head, "x-amz-date")),
+        };
+        parsed.ok_or_else(|| {
+            Kind::IncompleteSignature
+                .error(format!("The request has no complete {ALGORITHM} signature for sqs."))
+        })
     }
 
-    fn of(text: &'a str) -> Option<Self> {
+    fn of_header(text: &str, time: &str) -> Option<Self> {
         let fields = text.strip_prefix(ALGORITHM)?.split(',');
-        let field = |name| fields.clone().find_map(|field| field.trim().strip_prefix(name));
-        let (key_id, scope) = field("Credential=")?.split_once('/')?;
+        let field = |name: &str| {
+            let value =
+                fields.clone().find_map(|it| it.trim().strip_prefix(name)?.strip_prefix('='));
+            value.map(Into::into)
+        };
+        Self::new(field, time.into(), MAX_SKEW_MS)
+    }
+
+    fn of_query(query: &str) -> Option<Self> {
+        let field = |name: &str| {
+            let mut pairs = form::pairs(query.as_bytes()).flatten();
+            pairs.find(|(key, _)| key.strip_prefix("X-Amz-") == Some(name)).map(|pair| pair.1)
+        };
+        field("Algorithm").filter(|name| name == ALGORITHM)?;
+        let seconds = field("Expires")?.parse().ok().filter(|it: &u32| *it <= MAX_LIFETIME)?;
+        Self::new(field, field("Date")?, 1000 * u64::from(seconds))
+    }
+
+    fn new(field: impl Fn(&str) -> Option<String>, time: String, lifetime_ms: u64) -> Option<Self> {
+        let credential = field("Credential")?;
+        let (key_id, scope) = credential.split_once('/')?;
         let (_, region) = scope.strip_suffix("/sqs/aws4_request")?.split_once('/')?;
-        let signed_headers = field("SignedHeaders=")?;
-        let signature = field("Signature=")?;
-        Some(Authorization { key_id, region, scope, signed_headers, signature })
+        Some(Authorization {
+            key_id: key_id.into(),
+            region: region.into(),
+            scope: scope.into(),
+            signed_headers: field("SignedHeaders")?,
+            signature: field("Signature")?,
+            time,
+            lifetime_ms,
+        })
     }
 
     pub(crate) fn verify(
@@ -67,7 +102,7 @@ impl<'a> Authorization<'a> {
         body: &[u8],
         now_ms: i64,
     ) -> Result<()> {
-        let time = header(head, "x-amz-date");
+        let time = &self.time;
         let Some(signed_ms) = parse_time(time).filter(|_| self.covers(head, time)) else {
             let message = "The signature must cover Host and any X-Amz-Target, and have the date \
                            of X-Amz-Date.";
@@ -77,8 +112,11 @@ impl<'a> Authorization<'a> {
         let is_wrong: bool = expected.as_bytes().ct_ne(self.signature.as_bytes()).into();
         let reason = if is_wrong {
             "is wrong. Check the secret, and that no proxy changes the Host header"
-        } else if signed_ms.abs_diff(now_ms) > MAX_SKEW_MS {
-            "has expired: X-Amz-Date is more than 15 minutes from the cluster's time"
+        } else if signed_ms.abs_diff(now_ms)
+            > if now_ms < signed_ms { MAX_SKEW_MS } else { self.lifetime_ms }
+        {
+            "has expired: X-Amz-Date is more than 15 minutes, or X-Amz-Expires, from the cluster's \
+             time"
         } else {
             return Ok(());
         };
@@ -101,13 +139,14 @@ impl<'a> Authorization<'a> {
         };
         let key = self.scope.splitn(4, '/').fold(format!("AWS4{secret}").into_bytes(), sign);
         let request = sha256(self.canonical_request(head, body).as_bytes());
-        hex::encode(sign(key, &[ALGORITHM, time, self.scope, &request].join("\n")))
+        hex::encode(sign(key, &[ALGORITHM, time, &self.scope, &request].join("\n")))
     }
 
     fn canonical_request(&self, head: &Parts, body: &[u8]) -> String {
         let path = utf8_percent_encode(head.uri.path(), ENCODED);
         let mut query: Vec<_> = head.uri.query().unwrap_or_default().split('&').collect();
-        query.sort_unstable();
+        query.retain(|pair| !pair.starts_with("X-Amz-Signature="));
+        query.sort_unstable_by_key(|pair| pair.split_once('=').unwrap_or((pair, "")));
         let mut request = format!("{}\n{path}\n{}\n", head.method, query.join("&"));
         for name in self.signed_headers.split(';') {
             let values = head.headers.get_all(name).iter().map(|value| {
@@ -161,6 +200,24 @@ mod tests {
     }
 
     #[test]
+    fn url_that_botocore_has_presigned_is_valid_until_it_expires() {
+        let url = "/?Action=ListQueues&A.10=y&A.1=x&X-Amz-Algorithm=AWS4-HMAC-SHA256\
+            &X-Amz-Credential=KEY%2F20260101%2Feu-west-1%2Fsqs%2Faws4_request\
+            &X-Amz-Date=20260101T000000Z&X-Amz-Expires=3600&X-Amz-SignedHeaders=host\
+            &X-Amz-Signature=f46a97033c340cf7f5e524ab54d092ed7d934c66c64c1c68b719c62fbaf337d8";
+        for (url, age_ms, is_valid) in [
+            (url.into(), 3_600_000, true),
+            (url.into(), 3_600_001, false),
+            (url.replace("3600", "7200"), 0, false),
+            (url.replace("List", "Delete"), 0, false),
+        ] {
+            let request = hyper::Request::get(&url).header("host", "localhost").body(());
+            let found = failure(&request.unwrap().into_parts().0, "secret", "", SIGNED_MS + age_ms);
+            assert_eq!(found, (!is_valid).then_some(Kind::SignatureDoesNotMatch), "{url}");
+        }
+    }
+
+    #[test]
     fn other_secret_body_or_operation_does_not_match() {
         for (secret, body, operation) in [
             ("other", "{}", "ListQueues"),
@@ -185,7 +242,7 @@ mod tests {
         let text = |service| {
             format!("{ALGORITHM} Credential=K/d/r/{service}/aws4_request,SignedHeaders=,Signature=")
         };
-        assert_eq!(Authorization::of(&text("sqs")).unwrap().region, "r");
-        assert!(Authorization::of(&text("s3")).is_none());
+        assert_eq!(Authorization::of_header(&text("sqs"), "").unwrap().region, "r");
+        assert!(Authorization::of_header(&text("s3"), "").is_none());
     }
 }

@@ -122,3 +122,18 @@ fn dead_letter_keeps_its_receive_count_and_gets_a_new_deduplication_id() {
     assert_eq!(attributes["MessageDeduplicationId"], "id");
     assert_eq!(attributes["DeadLetterQueueSourceArn"], "arn:source.fifo");
 }
+
+#[test]
+fn retention_of_a_delayed_message_counts_from_its_sending_unless_it_is_a_copy() {
+    let headers = [(SENT, "0"), (DUE, "30000")].map(|(name, ms)| (name.into(), Some(ms.into())));
+    for (timestamp, retention_ms, now_ms, expected) in [
+        (30_020, 60_000, 60_000, false),
+        (30_020, 60_000, 60_001, true),
+        (30_020, 0, 60_001, false),
+        (50_000, 60_000, 60_001, false),
+    ] {
+        let record =
+            Record { offset: 0, timestamp, key: None, value: None, headers: headers.to_vec() };
+        assert_eq!(has_expired(&record, retention_ms, now_ms), expected, "{timestamp} {now_ms}");
+    }
+}
