@@ -166,10 +166,12 @@ pub enum Change {
     },
     /// Counts the records before this offset as expired, unless they are locked or dead letters.
     Expire(u64),
-    /// Finishes a record unless it is locked. This and the next need cluster version 10.
+    /// Finishes a record unless it is locked. This and all that follow need cluster version 10.
     Cancel(u64),
     /// Ends a record's backoff.
     MakeDue(u64),
+    /// Makes all locks expire, and ends all backoffs.
+    EndTimers,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -334,6 +334,15 @@ impl Records {
         }
     }
 
+    pub(super) fn end_timers(&mut self, settings: &ShareSettings, now_ms: u64) {
+        for (offsets, lock) in self.acquired.extract(0..u64::MAX, |_| true) {
+            self.expire_lock(offsets, &lock, settings, now_ms);
+        }
+        for (offsets, retry) in self.retrying.extract(0..u64::MAX, |_| true) {
+            self.make_available(offsets, retry.attempts);
+        }
+    }
+
     fn make_available(&mut self, offsets: Range<u64>, attempts: Attempts) {
         self.available.insert(offsets.clone(), attempts);
         self.returned.push(offsets);

@@ -41,6 +41,7 @@ impl Queue {
             Change::Cancel(offset) | Change::MakeDue(offset) if offset >= step.high_watermark => {}
             Change::Cancel(offset) => updated.finished_count = records.skip(&(offset..offset + 1)),
             Change::MakeDue(offset) => records.make_due(offset),
+            Change::EndTimers => records.end_timers(settings, now_ms),
             Change::Finish(offsets) => {
                 let end = offsets.end.min(step.high_watermark);
                 updated.finished_count = records.discard(&(offsets.start.min(end)..end));

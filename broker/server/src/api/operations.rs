@@ -180,6 +180,7 @@ static OPERATIONS: &[Operation] = operations! {
         "acknowledge_jobs": Resources, Changes, Audit::None;
         "note_job_error": Resources, Changes, Audit::None;
         "run_job": Resources, Changes, Audit::None;
+        "end_timers": Resources, Changes, Audit::None;
         "cancel_job": Resources, Changes, Audit::Outcome;
         "finish_jobs": Resources, Changes, Audit::Outcome;
         "purge_queue": Resources, Changes, Audit::Outcome;

@@ -224,6 +224,8 @@ pub enum Command {
     CancelJob { queue: Queue, partition: u32, offset: u64 },
     /// Ends a job's backoff.
     RunJob { queue: Queue, partition: u32, offset: u64 },
+    /// Makes all locks expire, and ends all backoffs.
+    EndTimers { queue: Queue, partition: u32 },
     /// Finishes records without a delivery, and responds with their number.
     FinishJobs { queue: Queue, partition: u32, offsets: Range<u64> },
     /// Acknowledges for a member whose session has ended. A batch has its first offset, its last

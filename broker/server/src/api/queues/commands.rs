@@ -70,6 +70,11 @@ async fn run(
             check_version(context)?;
             update(broker, &queue, key, Change::MakeDue(offset)).await.map(|_| Value::Null)
         }
+        Command::EndTimers { queue, partition } => {
+            let key = partition_of(context, &queue, partition, DISCARD)?;
+            check_version(context)?;
+            update(broker, &queue, key, Change::EndTimers).await.map(|_| Value::Null)
+        }
         Command::FinishJobs { queue, partition, offsets } => {
             let key = partition_of(context, &queue, partition, DISCARD)?;
             let detail = format!("{}-{partition}, offsets {offsets:?}", queue.topic);
