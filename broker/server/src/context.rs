@@ -1,6 +1,7 @@
 //! The context of a request handler: the broker and the client's connection.
 
 mod addresses;
+mod faults;
 mod quotas;
 mod rights;
 

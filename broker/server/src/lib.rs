@@ -18,6 +18,7 @@ mod handles;
 mod health;
 pub mod http;
 mod http_port;
+pub mod injected;
 mod kv;
 mod kv_leader;
 mod limits;

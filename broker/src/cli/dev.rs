@@ -11,9 +11,11 @@ use synod_server::output::Stream;
 use super::serve::{ServeArgs, parse_set};
 use super::{EXIT_USAGE, output, run_client};
 use crate::dev::action::{Action, Outcome};
+use crate::dev::ports::Placement;
 use crate::dev::regions::{Regions, RoundTrip};
+use crate::dev::security::Protection;
 use crate::dev::supervisor::{self, Options};
-use crate::dev::{DevError, api, broker};
+use crate::dev::{DevError, api, broker, file};
 use crate::local_cluster::brokers::BrokerError;
 
 const ABOUT: &str = "\
@@ -43,7 +45,7 @@ const RESERVED_SETTINGS: &str = "node_id data_dir cluster join listen listeners 
 pub(super) struct DevArgs {
     #[command(subcommand)]
     subcommand: Option<DevCommand>,
-    /// Number of brokers, from 1 to 5
+    /// Number of brokers, from 1 to 5; more if the file of --apply needs more replicas
     #[arg(long, value_name = "N", default_value = "1")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=MAX_BROKER_COUNT as i64))]
     brokers: u16,
@@ -54,12 +56,19 @@ pub(super) struct DevArgs {
     /// Delay the brokers of two regions, such as eu:us=70ms; needed for each pair
     #[arg(long, value_name = "A:B=TIME", value_parser = RoundTrip::parse)]
     round_trip: Vec<RoundTrip>,
-    /// Create the topics, queues and schemas of this file first; see synod apply
+    /// Create the topics, queues, schemas, users and ACLs of this file first; see synod apply
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     apply: Option<PathBuf>,
     /// Override a setting of the brokers, such as logging.level=info; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_setting)]
     set: Vec<(String, String)>,
+    #[command(flatten)]
+    protection: Protection,
+    #[command(flatten)]
+    placement: Placement,
+    /// Keep running when the parent process ends, such as the shell of a CI step
+    #[arg(long)]
+    outlive_parent: bool,
     /// Print one line of JSON; a new cluster then takes free ports
     #[arg(long, global = true)]
     json: bool,
@@ -77,13 +86,22 @@ enum DevCommand {
     Action(Action),
     /// Run one broker of a throwaway cluster
     #[command(hide = true)]
-    Broker(ServeArgs),
+    Broker {
+        #[arg(long)]
+        faults: PathBuf,
+        #[command(flatten)]
+        args: Box<ServeArgs>,
+    },
 }
 
 fn parse_setting(text: &str) -> Result<(String, String), String> {
     let (key, value) = parse_set(text)?;
-    match RESERVED_SETTINGS.split_whitespace().any(|reserved| reserved == key) {
-        true => Err(format!("synod dev chooses {key} itself; use synod serve to set it")),
+    let is_reserved = RESERVED_SETTINGS.split_whitespace().any(|reserved| reserved == key);
+    match is_reserved || key.starts_with("listener.") {
+        true => Err(format!(
+            "synod dev chooses {key} itself; see --port, --listen, --advertise, --sasl and --tls, \
+             or use synod serve"
+        )),
         false => Ok((key, value)),
     }
 }
@@ -93,23 +111,26 @@ impl DevArgs {
         // `args_conflicts_with_subcommands` would also reject `--url` and `--json` before one.
         if self.subcommand.is_some() && self.describes_new_cluster() {
             return output::refuse_all(&[
-                "--brokers, --regions, --apply and --set start a new cluster; run the action \
-                 without them",
+                "flags such as --brokers and --apply start a new cluster; run the action without \
+                 them",
             ]);
         }
         let failed = |error| output::fail(format_args!("{error}"));
         match self.subcommand {
             None => self.start(),
             Some(DevCommand::Action(action)) => run_client(request(&self.url, action, self.json)),
-            Some(DevCommand::Broker(args)) => {
-                broker::prepare().map_or_else(failed, |()| args.run())
+            Some(DevCommand::Broker { faults, args }) => {
+                broker::prepare(faults).map_or_else(failed, |()| args.run())
             }
         }
     }
 
     fn describes_new_cluster(&self) -> bool {
         let has_regions = !self.regions.is_empty() || !self.round_trip.is_empty();
-        self.brokers != 1 || has_regions || self.apply.is_some() || !self.set.is_empty()
+        let has_access =
+            self.protection != Protection::default() || self.placement != Placement::default();
+        let has_content = self.apply.is_some() || !self.set.is_empty();
+        self.brokers != 1 || has_regions || has_access || has_content || self.outlive_parent
     }
 
     fn start(self) -> ExitCode {
@@ -126,10 +147,17 @@ impl DevArgs {
         if let Err(error) = Stream::Stderr.start(std::io::stderr()) {
             return output::fail(format_args!("cannot start: {error}"));
         }
+        let broker_count = match regions.broker_count() {
+            0 => self.apply.as_deref().map_or(0, file::replica_count).min(MAX_BROKER_COUNT),
+            count => count,
+        };
         let options = Options {
-            broker_count: self.brokers.max(regions.broker_count() as u16),
+            broker_count: self.brokers.max(broker_count as u16),
             regions,
-            settings: self.set.iter().map(|(key, value)| format!("{key}={value}")).collect(),
+            settings: self.set,
+            placement: self.placement,
+            protection: self.protection,
+            outlives_parent: self.outlive_parent,
             file: self.apply,
             prints_json: self.json,
             command: self.command,
@@ -174,7 +202,7 @@ fn table(outcome: &Outcome) -> String {
             &format!("{:<8}{:<17}{:<10}{latency_ms} ms\n", broker.id, broker.address, broker.state);
     }
     for fault in &outcome.pending {
-        text += &format!("pending: {}\n", json!(fault).as_str().unwrap_or_default());
+        text += &format!("pending: {fault}\n");
     }
     text
 }

@@ -4,12 +4,12 @@
 use std::fmt;
 use std::time::Duration;
 
-use clap::{Subcommand, ValueEnum};
+use clap::Subcommand;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use synod_wire::duration::{parse_duration, require_unit};
 
-use crate::local_cluster::proxy::RequestFault;
+use super::request_faults::{Failure, RequestKind};
 
 /// The most latency that can be added.
 pub(super) const MAX_LATENCY_MS: u64 = 60_000;
@@ -83,26 +83,42 @@ pub(crate) enum Action {
         /// Kind of the request
         #[arg(value_enum)]
         request: RequestKind,
+        /// Drop only the response to this operation of SQS, such as SendMessage
+        #[arg(long)]
+        operation: Option<String>,
     },
-    /// Reject the next offset commit, as if the consumer had lost its partitions
-    RejectCommit {},
-    /// Deliver all delayed jobs and scheduled records now
+    /// Respond to the next requests of a kind with an error, without carrying them out
+    Fail(Failure),
+    /// Take a consumer's partitions away at its next offset commit, which then fails
+    RejectCommit {
+        /// Reject only a commit of this group
+        #[arg(long)]
+        group: Option<String>,
+    },
+    /// Deliver all delayed jobs and scheduled records, and end all backoffs and locks of jobs
     MakeDue {},
+    /// Wait until a topic has a number of committed records
+    WaitForRecords {
+        /// Topic whose records are counted, in all its partitions
+        topic: String,
+        /// Least number of records
+        count: std::num::NonZeroU64,
+        /// Fail after this time, up to 4m [default: 30s]
+        #[arg(long = "timeout", value_name = "DURATION", value_parser = parse_milliseconds)]
+        timeout_ms: Option<u64>,
+    },
+    /// Wait until a consumer group or a queue has no lag
+    WaitForGroup {
+        /// Id of the group, or name of the queue
+        group: String,
+        /// Fail after this time, up to 4m [default: 30s]
+        #[arg(long = "timeout", value_name = "DURATION", value_parser = parse_milliseconds)]
+        timeout_ms: Option<u64>,
+    },
     /// End all faults, and start the brokers that were killed
     Heal {},
     /// End all faults, delete all data, and apply the file of --apply again
     Reset {},
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum RequestKind {
-    /// A Produce request
-    Produce,
-    /// An offset commit of a consumer
-    Commit,
-    /// The commit or abort of a transaction
-    Transaction,
 }
 
 /// The response to every action.
@@ -113,7 +129,7 @@ pub(crate) struct Outcome {
     pub(crate) leader: Option<u32>,
     pub(crate) brokers: Vec<BrokerStatus>,
     /// The faults that wait for their request.
-    pub(crate) pending: Vec<RequestFault>,
+    pub(crate) pending: Vec<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -144,7 +160,12 @@ impl Action {
     }
 
     pub(super) fn only_reads(&self) -> bool {
-        matches!(self, Action::Status {} | Action::Leader { .. })
+        self.waits() || matches!(self, Action::Status {} | Action::Leader { .. })
+    }
+
+    /// Whether it waits for the application, which may need other actions meanwhile.
+    pub(super) fn waits(&self) -> bool {
+        matches!(self, Action::WaitForRecords { .. } | Action::WaitForGroup { .. })
     }
 }
 
@@ -155,16 +176,6 @@ impl fmt::Display for Action {
         let mut given = arguments.filter(|(_, value)| !value.is_null() && **value != false);
         f.write_str(&name)?;
         given.try_for_each(|(key, value)| write!(f, " {key}={value}"))
-    }
-}
-
-impl From<RequestKind> for RequestFault {
-    fn from(kind: RequestKind) -> RequestFault {
-        match kind {
-            RequestKind::Produce => RequestFault::DropProduceResponse,
-            RequestKind::Commit => RequestFault::DropCommitResponse,
-            RequestKind::Transaction => RequestFault::DropTransactionResponse,
-        }
     }
 }
 
@@ -183,7 +194,7 @@ mod tests {
         for action in [
             Action::Heal {},
             Action::MoveLeader { topic: "t".into(), partition: 2, to: None },
-            Action::DropResponse { request: RequestKind::Commit },
+            Action::DropResponse { request: RequestKind::Commit, operation: None },
         ] {
             let (name, arguments) = action.parts();
             assert_eq!(Action::parse(&name, arguments.to_string().as_bytes()).unwrap(), action);

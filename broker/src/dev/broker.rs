@@ -1,9 +1,11 @@
-//! What a broker of a throwaway cluster does that `synod serve` does not: it skips syncs, and
-//! takes instructions from its supervisor on stdin.
+//! What a broker of a throwaway cluster does that `synod serve` does not: it skips syncs, obeys
+//! the faults of single requests, and takes instructions from its supervisor on stdin.
 
+use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::{io, process, thread};
 
+use synod_server::injected::Faults;
 use synod_server::output::Stream;
 
 /// From this instruction until the next, all scheduled records are due.
@@ -11,7 +13,8 @@ pub(super) const SKIP_DELAYS: &str = "skip delays";
 pub(super) const KEEP_DELAYS: &str = "keep delays";
 
 /// Must precede the broker's startup. Each instruction is printed back once it applies.
-pub(crate) fn prepare() -> io::Result<()> {
+pub(crate) fn prepare(faults: PathBuf) -> io::Result<()> {
+    Faults::open(faults)?.obey();
     synod_log::os::skip_syncs();
     let skips_delays = synod_server::add_delay_switch();
     let obey = move || {

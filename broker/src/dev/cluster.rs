@@ -1,12 +1,13 @@
 //! The brokers of a throwaway cluster with their ports, and the actions on them.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Stdio;
 
 use synod_client::cluster::TopicPartition;
+use synod_server::injected::{self, Fault};
 use tokio::sync::watch;
 
 use super::DevError;
@@ -17,9 +18,13 @@ use super::log::Log;
 use super::network::{Faults, Isolation, Process, serving};
 use super::observer::{Observer, TIMEOUT, until};
 use super::ports::Ports;
+use super::program::Program;
 use super::regions::Regions;
+use super::request_faults::{dropped_response, name_of, rejected_commit};
+use super::security::{Login, Security};
 use crate::local_cluster::brokers::{BrokerError, Brokers, Setup};
-use crate::local_cluster::proxy::{Link, RequestFault, Target};
+use crate::local_cluster::port::Port;
+use crate::local_cluster::proxy::{Link, Target};
 
 /// What differs from the defaults of `serve`. The user's `--set` follows, and wins.
 const FLAGS: [&str; 10] = [
@@ -46,8 +51,8 @@ const MAX_RENEWAL_COUNT: u32 = 5;
 #[derive(Debug)]
 pub(super) struct Recipe {
     pub(super) binary: PathBuf,
-    /// As `KEY=VALUE`.
-    pub(super) settings: Vec<String>,
+    pub(super) settings: Vec<(String, String)>,
+    pub(super) security: Security,
     /// For `synod apply`.
     pub(super) file: Option<PathBuf>,
     pub(super) regions: Regions,
@@ -58,18 +63,36 @@ pub(super) struct Recipe {
 pub(super) struct Cluster {
     brokers: Brokers,
     ports: Ports,
+    /// Where each broker listens for the connections that its port forwards.
+    listeners: Vec<Port>,
     faults: Vec<Faults>,
+    request_faults: injected::Faults,
+    faults_directory: PathBuf,
+    security: Security,
     client_links: Vec<watch::Sender<Link>>,
     file: Option<PathBuf>,
     regions: Regions,
-    process_group: i32,
+    program: Program,
 }
 
 impl Cluster {
     /// No broker runs yet.
-    pub(super) fn new(recipe: Recipe, guard: &Guard, ports: Ports) -> Result<Cluster, DevError> {
+    pub(super) async fn new(
+        recipe: Recipe,
+        guard: &Guard,
+        ports: Ports,
+    ) -> Result<Cluster, DevError> {
         let count = ports.kafka.len();
-        let settings = recipe.settings.iter().map(|setting| format!("--set={setting}").into());
+        let program = Program { binary: recipe.binary.clone(), process_group: guard.group() };
+        if let Some(directory) = recipe.security.tls_directory() {
+            let words =
+                ["cert".as_ref(), directory.as_os_str(), "--hosts".as_ref(), ports.host.as_ref()];
+            program.run("", &words, "").await?;
+        }
+        let mut settings = vec![format!("console.hosts={}", ports.host)];
+        settings.extend(recipe.security.settings(recipe.file.is_some(), &recipe.settings));
+        let settings = settings.iter().map(|setting| format!("--set={setting}").into());
+        let faults_directory = guard.directory().join("faults");
         let brokers = Brokers::prepare(Setup {
             binary: recipe.binary,
             directory: guard.directory().into(),
@@ -79,11 +102,15 @@ impl Cluster {
         Ok(Cluster {
             brokers,
             ports,
+            listeners: (0..count).map(|_| Port::reserve()).collect::<Result<_, _>>()?,
+            request_faults: injected::Faults::open(faults_directory.clone())?,
+            faults_directory,
+            security: recipe.security,
             faults: vec![Faults::default(); count],
             client_links: (0..count).map(|_| watch::Sender::default()).collect(),
             file: recipe.file,
             regions: recipe.regions,
-            process_group: guard.group(),
+            program,
         })
     }
 
@@ -95,22 +122,40 @@ impl Cluster {
     pub(super) async fn start(&mut self) -> Result<(), DevError> {
         self.heal().await?;
         let observer = self.observer()?;
-        tokio::try_join!(observer.start_coordinators(), self.apply_file())?;
+        tokio::try_join!(observer.start_coordinators(), self.declare(&observer))?;
         observer.settle().await
     }
 
-    async fn apply_file(&self) -> Result<(), DevError> {
-        let Some(file) = &self.file else { return Ok(()) };
-        let mut apply = tokio::process::Command::from(self.brokers.program());
-        apply.args(["apply", "--yes", "--timeout=60", "--brokers", &self.ports.bootstrap(), "--"]);
-        apply.arg(file).env("SYNOD_PROFILES", "/dev/null").process_group(self.process_group);
-        let output = apply.stdin(Stdio::null()).kill_on_drop(true).output().await?;
-        if output.status.success() {
-            return Ok(());
+    async fn declare(&self, observer: &Observer) -> Result<(), DevError> {
+        if let Some(Login { user, password }) = &self.security.login {
+            observer.run(&["user", "create", user, "--timeout=60"], password).await?;
         }
-        let errors = String::from_utf8_lossy(&output.stderr);
-        let errors = Vec::from_iter(errors.lines().map(|line| line.trim_start_matches("synod: ")));
-        Err(DevError::Failed(format!("--apply: {}", errors.join("; "))))
+        let Some(file) = &self.file else { return Ok(()) };
+        let words = ["apply", "--yes", "--timeout=60", "--"].map(OsStr::new);
+        let applied = observer.run(&[&words[..], &[file.as_os_str()]].concat(), "").await;
+        applied.map(drop).map_err(|error| DevError::Failed(format!("--apply: {error}")))
+    }
+
+    /// For an action that [waits](Action::waits). Other actions may be carried out meanwhile.
+    pub(super) fn wait(
+        &mut self,
+        action: Action,
+    ) -> impl Future<Output = Result<Outcome, DevError>> + use<> {
+        self.notice_exits();
+        let observer = self.observer();
+        let outcome = self.outcome(None);
+        async move {
+            match action {
+                Action::WaitForRecords { topic, count, timeout_ms } => {
+                    observer?.wait_for_records(&topic, count.get(), timeout_ms).await?;
+                }
+                Action::WaitForGroup { group, timeout_ms } => {
+                    observer?.wait_for_group(&group, timeout_ms).await?;
+                }
+                _ => {}
+            }
+            Ok(outcome)
+        }
     }
 
     /// Returns when the action has taken effect.
@@ -118,7 +163,7 @@ impl Cluster {
         self.notice_exits();
         let mut leader = None;
         match *action {
-            Action::Status {} => {}
+            Action::Status {} | Action::WaitForRecords { .. } | Action::WaitForGroup { .. } => {}
             Action::Leader { ref topic, partition } => {
                 let name = TopicPartition::new(topic.as_str(), partition.into());
                 leader = Some(self.observer()?.led(&name).await?.leader_id);
@@ -145,8 +190,13 @@ impl Cluster {
                     if keep_clients { Isolation::FromBrokers } else { Isolation::FromAll };
             }
             Action::Latency { ms, broker } => self.set_latency(ms, broker)?,
-            Action::DropResponse { request } => self.ports.request_faults.add(request.into()),
-            Action::RejectCommit {} => self.ports.request_faults.add(RequestFault::RejectCommit),
+            Action::DropResponse { request, ref operation } => {
+                self.inject(dropped_response(request, operation.clone()).map(|fault| (fault, 1)))?;
+            }
+            Action::Fail(ref failure) => self.inject(failure.fault())?,
+            Action::RejectCommit { ref group } => {
+                self.inject(Ok((rejected_commit(group.clone()), 1)))?
+            }
             Action::MakeDue {} => self.make_due().await?,
             Action::Heal {} => self.heal().await?,
             Action::Reset {} => self.reset().await?,
@@ -155,15 +205,24 @@ impl Cluster {
         Ok(self.outcome(leader.map(i32::cast_unsigned)))
     }
 
+    fn inject(&self, wanted: Result<(Fault, u64), String>) -> Result<(), DevError> {
+        let (fault, count) = wanted.map_err(DevError::Rejected)?;
+        Ok(self.request_faults.add(&fault, count)?)
+    }
+
     fn outcome(&self, leader: Option<u32>) -> Outcome {
         let status = |(id, faults): (u32, &Faults)| BrokerStatus {
             id,
-            address: self.ports.kafka[id as usize - 1].address().to_string(),
+            address: self.ports.advertised(&self.ports.kafka[id as usize - 1]),
             state: faults.state().into(),
             latency_ms: faults.latency_ms,
         };
         let brokers = (1..).zip(&self.faults).map(status).collect();
-        Outcome { leader, brokers, pending: self.ports.request_faults.pending() }
+        Outcome {
+            leader,
+            brokers,
+            pending: self.request_faults.pending().iter().map(name_of).collect(),
+        }
     }
 
     /// A broker may also have crashed, or have been killed by another program.
@@ -223,6 +282,7 @@ impl Cluster {
     async fn make_due(&mut self) -> Result<(), DevError> {
         let observer = self.observer()?;
         observer.require_all_partitions().await?;
+        observer.end_timers().await?;
         let mut instruct = |line| {
             let ids = observer.brokers.keys().map(|id| id.cast_unsigned());
             // Each broker gets it, even if another one has failed.
@@ -238,7 +298,7 @@ impl Cluster {
     }
 
     async fn heal(&mut self) -> Result<(), DevError> {
-        self.ports.request_faults.clear();
+        self.request_faults.clear();
         self.faults.fill(Faults::default());
         for id in self.brokers.nodes() {
             self.spawn(id)?;
@@ -260,9 +320,16 @@ impl Cluster {
     /// Starts a broker, unless it runs.
     fn spawn(&mut self, id: u32) -> Result<(), DevError> {
         let mut command = self.brokers.command_of(&["dev", "broker"], id);
-        command.arg(format!("--advertise={}", self.ports.kafka[id as usize - 1].address()));
+        let index = id as usize - 1;
+        let advertised = self.ports.advertised(&self.ports.kafka[index]);
+        command.arg(format!("--set=listener.client.address={}", self.listeners[index].address()));
+        command.arg(format!("--set=listener.client.advertise={advertised}"));
+        command.arg("--faults").arg(&self.faults_directory);
         command.args(self.regions.of_broker(id).map(|rack| format!("--set=rack={rack}")));
-        command.stdin(Stdio::piped()).process_group(self.process_group).env_remove("NOTIFY_SOCKET");
+        command
+            .stdin(Stdio::piped())
+            .process_group(self.program.process_group)
+            .env_remove("NOTIFY_SOCKET");
         self.brokers.start_with(id, command)?;
         self.faults_of(id)?.process = Process::Running;
         Ok(())
@@ -271,7 +338,7 @@ impl Cluster {
     /// Waits until the healthy brokers serve. Without a majority they cannot, so it does not wait.
     async fn recover(&mut self) -> Result<(), DevError> {
         self.connect();
-        let Ok(Observer { brokers }) = self.observer() else { return Ok(()) };
+        let Ok(Observer { brokers, .. }) = self.observer() else { return Ok(()) };
         let mut renewal_count = 0;
         until(async || {
             let mut result = Ok(());
@@ -285,6 +352,7 @@ impl Cluster {
                     {
                         renewal_count += 1;
                         self.brokers.renew_ports(id)?;
+                        self.listeners[id as usize - 1] = Port::reserve()?;
                         self.spawn(id)?;
                     }
                     Err(error) => return Err(error.into()),
@@ -301,7 +369,7 @@ impl Cluster {
     fn observer(&self) -> Result<Observer, DevError> {
         let healthy = (1u32..).zip(&self.faults).filter(|(_, faults)| faults.is_healthy());
         let brokers = healthy.map(|(id, _)| (id.cast_signed(), self.brokers.kafka(id)));
-        let observer = Observer { brokers: brokers.collect() };
+        let observer = Observer { brokers: brokers.collect(), program: self.program.clone() };
         match 2 * observer.brokers.len() > self.faults.len() {
             true => Ok(observer),
             false => Err(DevError::Rejected("too few brokers are healthy; run heal first".into())),
@@ -320,7 +388,8 @@ impl Cluster {
             }
             self.client_links[index].send_replace(faults.link_to_clients());
             let runs = faults.process != Process::Killed;
-            self.ports.kafka[index].set_target(runs.then(|| target(index, self.brokers.kafka(id))));
+            self.ports.kafka[index]
+                .set_target(runs.then(|| target(index, self.listeners[index].address())));
         }
         let index = serving(&self.faults);
         let shared = |address_of: fn(&Brokers, u32) -> Option<&str>| {

@@ -1,6 +1,7 @@
 //! Requests to the brokers, which wait until an action has taken effect on all that are healthy.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use synod_client::admin::Admin;
 use synod_client::cluster::TopicPartition;
 use synod_client::{ClientConfig, Cluster, Connection};
 use synod_wire::ErrorCode;
+use synod_wire::jobs::{Command, Queue};
 use synod_wire::messages::find_coordinator::FindCoordinatorRequest;
 use synod_wire::messages::metadata::{
     MetadataRequest, MetadataResponse, MetadataResponsePartition as Partition,
@@ -15,6 +17,7 @@ use synod_wire::messages::metadata::{
 use tokio::time::{Instant, sleep};
 
 use super::DevError;
+use super::program::Program;
 
 /// How long any step of an action may take.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
@@ -48,6 +51,7 @@ pub(super) async fn until<T>(
 pub(super) struct Observer {
     /// Their own addresses, which no fault applies to.
     pub(super) brokers: BTreeMap<i32, SocketAddr>,
+    pub(super) program: Program,
 }
 
 impl Observer {
@@ -64,7 +68,17 @@ impl Observer {
         Ok(Connection::open(&address.to_string(), &self.config()).await?)
     }
 
-    async fn admin(&self) -> Result<Admin, DevError> {
+    /// Runs a command of `synod` on them. Returns whether it has printed anything.
+    pub(super) async fn run(
+        &self,
+        words: &[impl AsRef<OsStr>],
+        input: &str,
+    ) -> Result<bool, DevError> {
+        let addresses = Vec::from_iter(self.brokers.values().map(SocketAddr::to_string));
+        self.program.run(&addresses.join(","), words, input).await
+    }
+
+    pub(super) async fn admin(&self) -> Result<Admin, DevError> {
         Ok(Admin::new(Cluster::connect(self.config()).await?))
     }
 
@@ -206,6 +220,23 @@ impl Observer {
         Ok(replicas)
     }
 
+    /// Ends the locks and the backoffs of all jobs.
+    pub(super) async fn end_timers(&self) -> Result<(), DevError> {
+        let admin = self.admin().await?;
+        for group in admin.groups().await?.iter().filter(|it| it.protocol_type == "share") {
+            for (at, offset) in admin.share_group_offsets(&group.id).await? {
+                if offset?.start_offset.is_some() {
+                    let queue = Queue { group: group.id.clone(), topic: at.topic.to_string() };
+                    let partition = at.partition.cast_unsigned();
+                    admin
+                        .job_command::<()>(&group.id, &Command::EndTimers { queue, partition })
+                        .await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Waits until no scheduled record is pending.
     pub(super) async fn drain_schedules(&self) -> Result<(), DevError> {
         let admin = self.admin().await?;
@@ -250,7 +281,8 @@ mod tests {
     use super::*;
 
     fn without_broker_3() -> Observer {
-        Observer { brokers: [1, 2].map(|id| (id, SocketAddr::from(([127, 0, 0, 1], 0)))).into() }
+        let brokers = [1, 2].map(|id| (id, SocketAddr::from(([127, 0, 0, 1], 0)))).into();
+        Observer { brokers, program: Program { binary: "synod".into(), process_group: 0 } }
     }
 
     fn partition(leader_id: i32, replicas: &[i32], in_sync: &[i32]) -> Partition {

@@ -10,6 +10,8 @@ use std::process::{self, ExitCode};
 use std::time::Duration;
 use std::{env, future};
 
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use synod_server::output::Stream;
@@ -24,8 +26,9 @@ use super::api::{self, Call};
 use super::cluster::{Cluster, Recipe};
 use super::guard::Guard;
 use super::log::Log;
-use super::ports::{Addresses, Numbering, Ports};
+use super::ports::{Addresses, Numbering, Placement, Ports};
 use super::regions::Regions;
+use super::security::{Protection, Security};
 
 /// The time between two looks at the logs, and at the parent process.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -39,8 +42,10 @@ const API_PORT: u16 = 9640;
 #[derive(Debug)]
 pub(crate) struct Options {
     pub(crate) broker_count: u16,
-    /// As `KEY=VALUE`.
-    pub(crate) settings: Vec<String>,
+    pub(crate) settings: Vec<(String, String)>,
+    pub(crate) placement: Placement,
+    pub(crate) protection: Protection,
+    pub(crate) outlives_parent: bool,
     /// For `synod apply`.
     pub(crate) file: Option<PathBuf>,
     pub(crate) regions: Regions,
@@ -50,19 +55,20 @@ pub(crate) struct Options {
 }
 
 pub(crate) async fn run(options: Options) -> Result<ExitCode, DevError> {
-    let mut stop = Stop::new()?;
+    let mut stop = Stop::new(options.outlives_parent)?;
     // The proxies need two descriptors for each connection. A low limit only allows fewer of those.
     let _ = synod_log::descriptors::raise_limit();
     let is_for_person = !options.prints_json && options.command.is_empty();
     let numbering = if is_for_person { Numbering::Usual } else { Numbering::Free };
     let binary = env::current_exe()?;
     let guard = Guard::start()?;
-    let ports = Ports::open(options.broker_count, numbering).await?;
+    let ports = Ports::open(options.broker_count, &options.placement, numbering).await?;
     let (control, calls) = api::listen(numbering.port(API_PORT)).await?;
-    let addresses = ports.addresses(control);
-    let recipe =
-        Recipe { binary, settings: options.settings, file: options.file, regions: options.regions };
-    let mut cluster = Cluster::new(recipe, &guard, ports)?;
+    let security = Security::new(options.protection, guard.directory())?;
+    let addresses = ports.addresses(control, &security);
+    let Options { settings, file, regions, .. } = options;
+    let recipe = Recipe { binary, settings, security, file, regions };
+    let mut cluster = Cluster::new(recipe, &guard, ports).await?;
     let log = cluster.create_log()?;
     tokio::select! {
         started = cluster.start() => started?,
@@ -86,9 +92,20 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, DevError> {
     Ok(code)
 }
 
-/// Carries out one action at a time.
+/// Carries out one action at a time, apart from those that wait for the application.
 async fn serve(cluster: &mut Cluster, mut calls: mpsc::Receiver<Call>, log: &Log) -> Infallible {
-    while let Some((action, reply)) = calls.recv().await {
+    let mut waiting = FuturesUnordered::new();
+    loop {
+        let (action, reply) = tokio::select! {
+            Some(call) = calls.recv() => call,
+            Some(()) = waiting.next() => continue,
+            else => break,
+        };
+        if action.waits() {
+            let result = cluster.wait(action);
+            waiting.push(async { drop(reply.send(result.await)) });
+            continue;
+        }
         if !action.only_reads() {
             log.note(&action.to_string());
         }
@@ -165,13 +182,14 @@ struct Stop {
     interrupt: unix::Signal,
     terminate: unix::Signal,
     hangup: Pin<Box<dyn Future<Output = ()>>>,
-    parent: u32,
+    /// `None` if the cluster outlives it.
+    parent: Option<u32>,
 }
 
 impl Stop {
-    fn new() -> io::Result<Stop> {
+    fn new(outlives_parent: bool) -> io::Result<Stop> {
         Ok(Stop {
-            parent: parent_id(),
+            parent: (!outlives_parent).then(parent_id),
             interrupt: unix::signal(SignalKind::interrupt())?,
             terminate: unix::signal(SignalKind::terminate())?,
             hangup: Box::pin(synod_client::hangup::received()),
@@ -181,9 +199,14 @@ impl Stop {
     /// The end of the parent process counts as SIGTERM. Only SIGINT may be awaited again.
     async fn requested(&mut self) -> Signal {
         let orphaned = async {
-            while parent_id() == self.parent {
+            while self.parent.is_none_or(|parent| parent == parent_id()) {
                 sleep(POLL_INTERVAL).await;
             }
+            Stream::Stderr.print(
+                "synod dev: the parent process has ended; deleting the cluster; pass \
+                 --outlive-parent to keep it\n"
+                    .to_owned(),
+            );
         };
         tokio::select! {
             _ = self.interrupt.recv() => Signal::INT,

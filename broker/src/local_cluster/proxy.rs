@@ -8,7 +8,6 @@
 //! A [`ClientPort`] does the same between clients and a broker.
 
 mod client_port;
-mod kafka;
 mod pump;
 
 use std::collections::BTreeMap;
@@ -25,7 +24,6 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 pub(crate) use client_port::{ClientPort, Target};
-pub(crate) use kafka::{RequestFault, RequestFaults};
 use synod_server::{Dialer, dialer_of};
 
 /// Most bytes read to find out who dials.
@@ -214,7 +212,7 @@ async fn pass(shared: &Shared, to: u32, mut dialer: TcpStream) {
         () = pump::becomes(&mut link, Link::Cut) => return pump::reset(dialer),
     };
     match dialed {
-        Ok(dialed) => pump::run(dialer, dialed, hello, link, [&Ok, &Ok]).await,
+        Ok(dialed) => pump::run(dialer, dialed, hello, link).await,
         Err(_) => pump::reset(dialer),
     }
 }

@@ -1,11 +1,11 @@
 //! The start and the end of a cluster.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Mutex;
 use std::thread;
+use std::{fs, io};
 
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -46,6 +46,32 @@ fn nothing_remains_when_the_supervisor_or_its_parent_ends_while_a_broker_is_paus
         assert!(end == Signal::KILL || status.success() && !remains(), "{status}");
         until(|| !remains());
     }
+}
+
+#[test]
+fn end_of_the_parent_is_logged_and_a_flag_outlives_it() {
+    for flag in ["", "--outlive-parent"] {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", r#""$0" dev --json $1 & read line"#, env!("CARGO_BIN_EXE_synod"), flag]);
+        let mut cluster = Dev::start_with(&mut shell);
+        cluster.process.wait().expect("the shell's end");
+        if !flag.is_empty() {
+            cluster.act("restart 1");
+            cluster.cli.produce("t", 0..1);
+            signal(cluster.about["pid"].as_u64().expect("an id") as u32, Signal::TERM);
+        }
+        let log = io::read_to_string(cluster.process.stderr.take().expect("a pipe")).expect("text");
+        assert_eq!(log.contains("--outlive-parent"), flag.is_empty(), "{log}");
+    }
+}
+
+#[test]
+fn restart_logs_no_warning() {
+    let script = r#"seq 100 | "$0" produce t && "$0" dev restart 1 && "$0" consume t -e | wc -l"#;
+    let output =
+        run(dev(&["--", "sh", "-c", script, env!("CARGO_BIN_EXE_synod")]), b"", RUN_TIMEOUT);
+    assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), "100");
+    assert!(!String::from_utf8_lossy(&output.stderr).contains("WARN"), "{output:?}");
 }
 
 #[test]

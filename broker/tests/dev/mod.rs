@@ -1,10 +1,12 @@
 //! `synod dev`. `interop::wrappers` tests the packages for Python, Node.js and Java.
 
+mod access;
 #[path = "../../../client/testing/rust/reminders.rs"]
 mod example;
 mod faults;
 mod life;
 mod regions;
+mod requests;
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -73,13 +75,20 @@ impl Dev {
 
     /// Sends a request to the service with this key, and returns the whole response.
     fn http(&self, key: &str, line: &str, headers: &str, body: &str) -> String {
+        let response = self.try_http(key, line, headers, body);
+        assert!(!response.is_empty(), "no response to {line}");
+        response
+    }
+
+    /// The response is empty if the connection ends without one.
+    fn try_http(&self, key: &str, line: &str, headers: &str, body: &str) -> String {
         let address = self.text(key).trim_start_matches("http://");
         let mut stream = TcpStream::connect(address).expect("a connection");
         let size = body.len();
         let head = format!("{line} HTTP/1.0\r\nhost: {address}\r\n{headers}content-length: {size}");
         stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).expect("a request");
         let mut response = String::new();
-        stream.read_to_string(&mut response).expect("a response");
+        let _ = stream.read_to_string(&mut response);
         response
     }
 }

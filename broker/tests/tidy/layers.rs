@@ -70,7 +70,7 @@ const MODULES: &[(&str, &[&str])] = &[
         &[
             "waiting write_policy",
             "batch config error fields file_names identity index_block key mmap mutex planted sync",
-            "log_error pieces random storage transactions",
+            "injected log_error pieces random storage transactions",
             "idle_files",
             "descriptors epochs index journal memory producers rewrite start walk",
             "snapshots",

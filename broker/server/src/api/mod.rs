@@ -7,6 +7,7 @@ mod cluster;
 pub(crate) mod configs;
 mod deletion_log;
 mod error_codes;
+mod faults;
 pub(crate) mod groups;
 pub(crate) mod listing;
 mod named;
@@ -98,6 +99,8 @@ pub(crate) enum ApiError {
     Stopping,
     #[error("the client must try another broker")]
     Redirected,
+    #[error("a test has asked to drop the response")]
+    ResponseDropped,
 }
 
 /// A response that is not ready yet.
@@ -182,7 +185,7 @@ pub(crate) async fn start(context: &Context, frame: InboundFrame) -> Result<Pend
         let context = context.clone();
         pending = async move { context.timed(pending).await }.boxed_local();
     }
-    Ok(pending
+    Ok(faults::drop_response(&context, pending)
         .inspect(move |_| context.broker().metrics().request(key, started.elapsed()))
         .boxed_local())
 }

@@ -44,7 +44,9 @@ pub(crate) async fn serve(accepted: Accepted, broker: Arc<Broker>) {
     };
     match served.await {
         Ok(()) => tracing::debug!(%peer, "client connection closed"),
-        Err(ConnectionError::Api(ApiError::Redirected)) => socket.reset(),
+        Err(ConnectionError::Api(ApiError::Redirected | ApiError::ResponseDropped)) => {
+            socket.reset()
+        }
         Err(error) => error.report(&context),
     }
     socket.close();

@@ -78,7 +78,8 @@ impl Context {
 
     /// Checks that the client may do to a resource what the request's API does.
     pub(crate) fn check(&self, kind: ResourceType, name: &str) -> Result<(), ErrorCode> {
-        self.decide(self.needed(kind), kind, Some(name), Stake::Refusal)
+        self.decide(self.needed(kind), kind, Some(name), Stake::Refusal)?;
+        self.injected_error(kind, name)
     }
 
     pub(crate) fn check_cluster(&self) -> Result<(), ErrorCode> {

@@ -26,9 +26,6 @@ const RETRANSMISSION_TIMEOUT: Duration = Duration::from_secs(5);
 /// Bytes, and when they may be written.
 type Chunk = (Instant, Vec<u8>);
 
-/// Returns what is forwarded of the next bytes in one direction. An error resets the connection.
-pub(super) type Filter<'a> = &'a (dyn Fn(Vec<u8>) -> io::Result<Vec<u8>> + Sync);
-
 /// Passes bytes in both directions until both sides ended or the link is cut. `head` was read from
 /// the dialer before.
 pub(super) async fn run(
@@ -36,7 +33,6 @@ pub(super) async fn run(
     mut dialed: TcpStream,
     head: Vec<u8>,
     link: watch::Receiver<Link>,
-    [sent, received]: [Filter<'_>; 2],
 ) {
     // Batches are made by the brokers; nothing is gained by waiting here.
     let _ = (dialer.set_nodelay(true), dialed.set_nodelay(true));
@@ -44,8 +40,8 @@ pub(super) async fn run(
     let (from_dialed, to_dialed) = dialed.split();
     let both = async {
         tokio::try_join!(
-            pass(from_dialer, to_dialed, head, link.clone(), sent),
-            pass(from_dialed, to_dialer, Vec::new(), link.clone(), received),
+            pass(from_dialer, to_dialed, head, link.clone()),
+            pass(from_dialed, to_dialer, Vec::new(), link.clone()),
         )
     };
     let (mut cut, mut half) = (link.clone(), link.clone());
@@ -99,14 +95,10 @@ async fn pass(
     mut to: WriteHalf<'_>,
     head: Vec<u8>,
     link: watch::Receiver<Link>,
-    filter: Filter<'_>,
 ) -> io::Result<()> {
     let (sender, receiver) = mpsc::channel(CHUNKS);
     let watched = link.clone();
-    tokio::try_join!(
-        read(&mut from, head, sender, watched, filter),
-        write(&mut to, receiver, link)
-    )?;
+    tokio::try_join!(read(&mut from, head, sender, watched), write(&mut to, receiver, link))?;
     Ok(())
 }
 
@@ -115,11 +107,9 @@ async fn read(
     head: Vec<u8>,
     sender: mpsc::Sender<Chunk>,
     link: watch::Receiver<Link>,
-    filter: Filter<'_>,
 ) -> io::Result<()> {
     let mut bytes = head;
     loop {
-        bytes = filter(bytes)?;
         if !bytes.is_empty() {
             let delay = match *link.borrow() {
                 Link::Slow(delay) => delay,

@@ -11,6 +11,7 @@ use synod_wire::security::ResourceType::Group;
 use synod_wire::{ErrorCode, RequestHeader, Str, Uuid};
 
 use super::coordinator::{ask_group, code_of, detached};
+use crate::api::faults;
 use crate::api::security::topic_rights::TopicRights;
 use crate::context::Context;
 
@@ -25,7 +26,7 @@ pub(crate) async fn handle(
     header: &RequestHeader,
     mut request: OffsetCommitRequest,
 ) -> OffsetCommitResponse {
-    let claim = Claim {
+    let mut claim = Claim {
         group: request.group_id.detached(),
         member: request.member_id.detached(),
         instance: detached(request.group_instance_id.as_ref()),
@@ -44,6 +45,7 @@ pub(crate) async fn handle(
     let mut outcomes = if offsets.is_empty() || allowed.is_err() {
         Ok(Vec::new())
     } else {
+        faults::reject_commit(context, &mut claim).await;
         let commit = Commit { claim, has_member_epoch, retention_ms, producer_id: None, offsets };
         ask_group(context, &request.group_id, |reply| GroupRequest::Commit(commit, reply)).await
     }

@@ -12,6 +12,7 @@ use synod_wire::{ErrorCode, RequestHeader, Str, Uuid};
 
 use super::add_offsets_to_txn::offsets_partition;
 use super::ask_wherever;
+use crate::api::faults;
 use crate::api::groups::coordinator::{ask_group, code_of, detached};
 use crate::api::security::topic_rights::TopicRights;
 use crate::context::Context;
@@ -69,12 +70,13 @@ async fn commit(
     let version = header.api_version;
     let last_marker = verify(version < ADDS_FROM).await.map_err(|code| to_client(code, version))?;
     offsets.iter_mut().for_each(|(_, offset)| offset.last_marker = last_marker);
-    let claim = Claim {
+    let mut claim = Claim {
         group: request.group_id.detached(),
         member: request.member_id.detached(),
         instance: detached(request.group_instance_id.as_ref()),
         generation: request.generation_id,
     };
+    faults::reject_commit(context, &mut claim).await;
     let commit = Commit { claim, producer_id: Some(who.id), offsets, ..Commit::default() };
     let asked = ask_group(context, &request.group_id, |reply| GroupRequest::Commit(commit, reply));
     let outcomes = asked.await?;

@@ -1,6 +1,6 @@
 //! The SQS port: accepts HTTP connections, limits their resources, and passes requests on.
 
-use std::convert::Infallible;
+use std::cell::Cell;
 use std::future::pending;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
@@ -27,6 +27,7 @@ use crate::clock::unix_time_ms;
 use crate::connection_slots::ConnectionSlots;
 use crate::http::{Health, Readiness};
 use crate::http_port::{Bodies, HttpPort, IDLE_TIMEOUT, READ_TIMEOUT, http1};
+use crate::injected::{self, Effect, Kind};
 use crate::metrics::http_ports::PortKind;
 use crate::metrics::sqs::SqsMetrics;
 use crate::net::Stream;
@@ -61,6 +62,8 @@ pub struct Client {
     http: HttpPort,
     peer: IpAddr,
     authenticated: Notify,
+    /// A test has asked to drop the response to the current request.
+    drops_response: Cell<bool>,
 }
 
 impl Port {
@@ -104,8 +107,13 @@ impl Port {
         let port = Rc::new(self);
         let spawn = |socket, peer: SocketAddr, open| {
             let authenticated = Notify::new();
-            let client =
-                Client { port: port.clone(), http: http.clone(), peer: peer.ip(), authenticated };
+            let client = Client {
+                port: port.clone(),
+                http: http.clone(),
+                peer: peer.ip(),
+                authenticated,
+                drops_response: Cell::default(),
+            };
             spawn_local(async move {
                 client.run(socket).await;
                 drop(open);
@@ -157,6 +165,15 @@ impl Client {
         tracing::info!(target: AUDIT, %host, listener = "SQS", reason, "authentication failed");
     }
 
+    /// The HTTP status with which a test wants this operation to fail. It may also have asked to
+    /// drop the response.
+    pub fn take_fault(&self, operation: &str) -> Option<i16> {
+        injected::take_failure(Kind::Sqs, operation).or_else(|| {
+            self.drops_response.set(injected::take(Kind::Sqs, operation, Effect::DropResponse));
+            None
+        })
+    }
+
     /// Counts a request by the names that the protocol gives to its operation and its error.
     pub fn note_request(&self, operation: &str, error: Option<&str>, latency: Duration) {
         self.port.metrics().note_request(operation, error, latency);
@@ -177,7 +194,14 @@ impl Client {
     async fn serve(&self, socket: TcpStream) {
         let handshake = Box::pin(Stream::accept(socket, self.port.listener.tls()));
         let Ok(Ok(Stream(stream))) = timeout(READ_TIMEOUT, handshake).await else { return };
-        let respond = |request| self.http.measure(self.respond(request)).map(Ok::<_, Infallible>);
+        let respond = |request| {
+            self.http.measure(self.respond(request)).map(|response| {
+                match self.drops_response.get() {
+                    true => Err("a test has asked to drop the response"),
+                    false => Ok(response),
+                }
+            })
+        };
         let connection =
             http1(IDLE_TIMEOUT).serve_connection(TokioIo::new(stream), service_fn(respond));
         self.http.drive(connection, |connection| connection.graceful_shutdown(), pending()).await;

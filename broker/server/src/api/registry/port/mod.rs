@@ -2,7 +2,6 @@
 
 mod login;
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -29,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 use crate::broker::Broker;
 use crate::connection_slots::ConnectionSlots;
 use crate::http_port::{Bodies, HttpPort, IDLE_TIMEOUT, READ_TIMEOUT, http1};
+use crate::injected::{self, Effect, Kind};
 use crate::metrics::http_ports::PortKind;
 use crate::net::Stream;
 use crate::security::Listener;
@@ -96,7 +96,12 @@ impl Port {
         let Ok(Ok(stream)) = timeout(READ_TIMEOUT, handshake).await else { return };
         login.note_certificate(&stream);
         let respond = |request| {
-            http.measure(self.respond(request, login).map(http_response)).map(Ok::<_, Infallible>)
+            http.measure(self.respond(request, login).map(http_response)).map(|response| {
+                match injected::take(Kind::Registry, "", Effect::DropResponse) {
+                    true => Err("a test has asked to drop the response"),
+                    false => Ok(response),
+                }
+            })
         };
         let connection =
             http1(IDLE_TIMEOUT).serve_connection(TokioIo::new(stream.0), service_fn(respond));
@@ -113,6 +118,13 @@ impl Port {
             }
         };
         let (body, _share) = self.bodies.read(body).await;
+        if let Some(status) = injected::take_failure(Kind::Registry, "") {
+            let error_code = 100 * u32::from(status.cast_unsigned()) + 1;
+            return failure(&ApiError {
+                error_code,
+                message: "A test has asked for this error.".into(),
+            });
+        }
         let text =
             body.and_then(|body| String::from_utf8(body.into()).or(Err("The body is not UTF-8.")));
         let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
