@@ -29,6 +29,7 @@ fn copy_of(language: &str) -> TempDir {
 #[track_caller]
 fn run(mut command: Command, directory: &Path, words: &[&str]) -> String {
     command.args(words).current_dir(directory).env("SYNOD_BINARY", env!("CARGO_BIN_EXE_synod"));
+    command.env("SYNOD_TEST_SERVICE", source("service/service.toml"));
     let output = process::run(command, b"", RUN_TIMEOUT);
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert!(output.status.success(), "{text}");
@@ -51,6 +52,14 @@ fn examples_on_the_page_are_quoted_from_tested_files() {
         count += 1;
     }
     assert!(count >= 3);
+}
+
+#[test]
+fn service_that_the_wrappers_start_is_that_of_the_tutorial() {
+    let tutorial = include_str!("../../../docs/secured-service.md");
+    let read = |name| fs::read_to_string(source("service").join(name)).expect("a file");
+    assert!(tutorial.contains(&format!("service.toml <<'END'\n{}END\n", read("service.toml"))));
+    assert!(tutorial.contains(&format!("echo '{}'", read("order.avsc").trim())));
 }
 
 #[test]
@@ -78,7 +87,7 @@ fn npm_package_passes_its_examples() {
 fn junit_extension_passes_its_linter_and_its_examples() {
     let directory = copy_of("java");
     let output = run(Command::new("mvn"), directory.path(), &["-B", "checkstyle:check", "package"]);
-    assert!(output.contains("Tests run: 3, Failures: 0"), "{output}");
+    assert!(output.contains("Tests run: 5, Failures: 0"), "{output}");
 }
 
 #[test]

@@ -13,9 +13,13 @@ function binary() {
 }
 
 /** @type {typeof import("./types").start} */
-async function start({ brokers = 1, apply, settings = {} } = {}) {
+async function start({ brokers, apply, settings = {}, sasl, tls, flags: own = [] } = {}) {
   const flags = Object.entries(settings).map(([key, value]) => `--set=${key}=${value}`);
-  flags.push(`--brokers=${brokers}`, ...(apply === undefined ? [] : [`--apply=${apply}`]));
+  if (brokers !== undefined) flags.push(`--brokers=${brokers}`);
+  if (apply !== undefined) flags.push(`--apply=${apply}`);
+  if (sasl) flags.push("--sasl");
+  if (tls) flags.push("--tls");
+  flags.push(...own);
   const child = spawn(binary(), ["dev", "--json", ...flags], { stdio: ["ignore", "pipe", "pipe"] });
   let log = "";
   child.stderr.setEncoding("utf8").on("data", (text) => {
@@ -48,6 +52,9 @@ async function start({ brokers = 1, apply, settings = {} } = {}) {
     sqs: addresses.sqs,
     kv: addresses.kv,
     http: addresses.http,
+    user: addresses.user,
+    password: addresses.password,
+    caFile: addresses.ca_file,
     env: addresses.env,
     log: () => log,
     close: async () => {
@@ -65,9 +72,14 @@ async function start({ brokers = 1, apply, settings = {} } = {}) {
     moveLeader: async (topic, partition, { to } = {}) =>
       (await call("move-leader", { topic, partition, to })).leader,
     latency: (ms, { broker } = {}) => call("latency", { ms, broker }),
-    dropResponse: (request) => call("drop-response", { request }),
-    rejectCommit: () => call("reject-commit"),
+    dropResponse: (request, { operation } = {}) => call("drop-response", { request, operation }),
+    fail: (request, error, options) => call("fail", { request, error, ...options }),
+    rejectCommit: (group) => call("reject-commit", { group }),
     makeDue: () => call("make-due"),
+    waitForRecords: (topic, count, { timeoutMs } = {}) =>
+      call("wait-for-records", { topic, count, timeout_ms: timeoutMs }),
+    waitForGroup: (group, { timeoutMs } = {}) =>
+      call("wait-for-group", { group, timeout_ms: timeoutMs }),
     heal: () => call("heal"),
     reset: () => call("reset"),
   };

@@ -5,7 +5,24 @@ export interface Options {
   apply?: string;
   /** Settings of the brokers. */
   settings?: Record<string, string>;
+  /** Require SASL, and enforce the ACLs of `apply`. */
+  sasl?: boolean;
+  /** Require TLS, with a new CA. */
+  tls?: boolean;
+  /** Further flags of `synod dev`, such as `--port=19092`. */
+  flags?: string[];
 }
+
+/** A kind of request that can have a fault. */
+export type Request =
+  | "produce"
+  | "fetch"
+  | "commit"
+  | "join"
+  | "heartbeat"
+  | "transaction"
+  | "sqs"
+  | "registry";
 
 export interface Status {
   brokers: {
@@ -26,6 +43,11 @@ export interface Cluster {
   readonly sqs: string;
   readonly kv: string;
   readonly http: string;
+  /** With `sasl`, a super user. */
+  readonly user?: string;
+  readonly password?: string;
+  /** With `tls`, the path of the CA's certificate. */
+  readonly caFile?: string;
   /** Environment variables that lead a child process to this cluster. */
   readonly env: Record<string, string>;
   /** The faults so far, and the brokers' warnings. */
@@ -50,11 +72,21 @@ export interface Cluster {
   /** Adds milliseconds to every round trip of clients. */
   latency(ms: number, options?: { broker?: number }): Promise<Status>;
   /** Has the next such request carried out, and its connection reset. */
-  dropResponse(request: "produce" | "commit" | "transaction"): Promise<Status>;
-  /** Has the next offset commit rejected. */
-  rejectCommit(): Promise<Status>;
-  /** Delivers all delayed jobs and scheduled records. */
+  dropResponse(request: Request, options?: { operation?: string }): Promise<Status>;
+  /** Has the next such requests fail with a Kafka error, or with "500" or "throttle". */
+  fail(
+    request: Request,
+    error: string,
+    options?: { topic?: string; group?: string; operation?: string; count?: number },
+  ): Promise<Status>;
+  /** Takes a consumer's partitions away at its next offset commit, which then fails. */
+  rejectCommit(group?: string): Promise<Status>;
+  /** Delivers all delayed jobs and scheduled records, and ends all backoffs and locks. */
   makeDue(): Promise<Status>;
+  /** Waits until a topic has this many committed records, by default for at most 30 s. */
+  waitForRecords(topic: string, count: number, options?: { timeoutMs?: number }): Promise<Status>;
+  /** Waits until a group or a queue has no lag, by default for at most 30 s. */
+  waitForGroup(group: string, options?: { timeoutMs?: number }): Promise<Status>;
   /** Ends all faults. */
   heal(): Promise<Status>;
   /** Ends all faults, and deletes all data. */

@@ -9,6 +9,7 @@ from process import REPOSITORY, run
 
 SOURCES = REPOSITORY / "client/testing"
 CLIENTS = REPOSITORY / "broker/tests/interop/clients"
+SERVICE = {"SYNOD_TEST_SERVICE": str(SOURCES / "service/service.toml")}
 
 
 def python_packages() -> Path:
@@ -33,7 +34,8 @@ def wheel(artifact: Path) -> None:
     run(sys.executable, "-m", "venv", "--without-pip", "venv")
     run(sys.executable, "-m", "pip", "--python=venv/bin/python", "install", "--no-index", artifact)
     shutil.copytree(SOURCES / "python/tests", "tests")
-    run("venv/bin/python", "-m", "pytest", "tests", env={"PYTHONPATH": str(python_packages())})
+    variables = {"PYTHONPATH": str(python_packages()), **SERVICE}
+    run("venv/bin/python", "-m", "pytest", "tests", env=variables)
 
 
 def npm(artifact: Path) -> None:
@@ -41,4 +43,4 @@ def npm(artifact: Path) -> None:
     run("npm", "install", "--offline", "--no-audit", "--cache=cache", artifact, kafkajs())
     run("node_modules/.bin/synod", "version")
     shutil.copytree(SOURCES / "node/tests", "tests")
-    run("node", "--test", *Path("tests").iterdir())
+    run("node", "--test", *Path("tests").iterdir(), env=SERVICE)

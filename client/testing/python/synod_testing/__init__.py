@@ -9,13 +9,17 @@ import shutil
 import subprocess
 import sysconfig
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Literal
 
 if TYPE_CHECKING:
     from typing import Self
 
 __all__ = ["Cluster", "SynodError"]
+
+_Request = Literal[
+    "produce", "fetch", "commit", "join", "heartbeat", "transaction", "sqs", "registry"
+]
 
 
 class SynodError(Exception):
@@ -37,8 +41,14 @@ class Cluster:
         brokers: int = 1,
         apply: str | os.PathLike[str] | None = None,
         settings: Mapping[str, str] | None = None,
+        sasl: bool = False,
+        tls: bool = False,
+        flags: Sequence[str] = (),
     ) -> None:
-        command = [_binary(), "dev", "--json", f"--brokers={brokers}"]
+        command = [_binary(), "dev", "--json", *flags]
+        # The default would conflict with `--regions` in the flags.
+        command += [f"--brokers={brokers}"] if brokers != 1 else []
+        command += ["--sasl"] * sasl + ["--tls"] * tls
         command += [f"--apply={os.fspath(apply)}"] if apply is not None else []
         command += [f"--set={key}={value}" for key, value in (settings or {}).items()]
         # The file stays open until `close`.
@@ -63,6 +73,10 @@ class Cluster:
         self.sqs: str = addresses["sqs"]
         self.kv: str = addresses["kv"]
         self.http: str = addresses["http"]
+        self.protocol: str = addresses["protocol"]
+        self.user: str | None = addresses.get("user")
+        self.password: str | None = addresses.get("password")
+        self.ca_file: str | None = addresses.get("ca_file")
         self.env: dict[str, str] = addresses["env"]
         self._control: str = addresses["control"].removeprefix("http://")
 
@@ -122,17 +136,39 @@ class Cluster:
         """Adds milliseconds to every round trip of clients."""
         self._call("latency", ms=ms, broker=broker)
 
-    def drop_response(self, request: Literal["produce", "commit", "transaction"]) -> None:
+    def drop_response(self, request: _Request, *, operation: str | None = None) -> None:
         """Has the next such request carried out, and its connection reset."""
-        self._call("drop-response", request=request)
+        self._call("drop-response", request=request, operation=operation)
 
-    def reject_commit(self) -> None:
-        """Has the next offset commit rejected."""
-        self._call("reject-commit")
+    def fail(
+        self,
+        request: _Request,
+        error: str,
+        *,
+        topic: str | None = None,
+        group: str | None = None,
+        operation: str | None = None,
+        count: int = 1,
+    ) -> None:
+        """Has the next such requests fail with a Kafka error, or with "500" or "throttle"."""
+        only = {"topic": topic, "group": group, "operation": operation}
+        self._call("fail", request=request, error=error, count=count, **only)
+
+    def reject_commit(self, group: str | None = None) -> None:
+        """Takes a consumer's partitions away at its next offset commit, which then fails."""
+        self._call("reject-commit", group=group)
 
     def make_due(self) -> None:
-        """Delivers all delayed jobs and scheduled records."""
+        """Delivers all delayed jobs and scheduled records, and ends all backoffs and locks."""
         self._call("make-due")
+
+    def wait_for_records(self, topic: str, count: int, *, timeout: float = 30) -> None:
+        """Waits until a topic has this many committed records, for at most `timeout` seconds."""
+        self._call("wait-for-records", topic=topic, count=count, timeout_ms=round(timeout * 1000))
+
+    def wait_for_group(self, group: str, *, timeout: float = 30) -> None:
+        """Waits until a group or a queue has no lag, for at most `timeout` seconds."""
+        self._call("wait-for-group", group=group, timeout_ms=round(timeout * 1000))
 
     def heal(self) -> None:
         """Ends all faults."""

@@ -11,15 +11,21 @@ from synod_testing import Cluster
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    marker = "synod(brokers=1, apply=None, settings=None): the cluster of the fixture synod"
+    marker = "synod(**arguments): arguments of synod_testing.Cluster for the fixture synod"
     config.addinivalue_line("markers", marker)
 
 
 @pytest.fixture
 def synod(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     """A Synod cluster for this test alone."""
-    marker = request.node.get_closest_marker("synod")
-    with Cluster(*marker.args, **marker.kwargs) if marker else Cluster() as cluster:
+    positional: list[Any] = []
+    arguments: dict[str, Any] = {}
+    # A test's marker overrides its class's and its module's, one argument or setting at a time.
+    for marker in reversed(list(request.node.iter_markers("synod"))):
+        settings = {**arguments.get("settings", {}), **(marker.kwargs.get("settings") or {})}
+        arguments = {**arguments, **marker.kwargs, "settings": settings}
+        positional += marker.args
+    with Cluster(*positional, **arguments) as cluster:
         yield cluster
 
 

@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from confluent_kafka import Consumer, KafkaException, Producer
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 
 def pay(synod, *payment_ids):
@@ -54,3 +54,33 @@ def test_payments_survive_the_death_of_their_leader(synod):
     seen = []
     consume_payments(synod, lambda payment: seen.append(payment["id"]), count=2)
     assert seen == ["p1", "p2"]
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_rejected_commit_repeats_a_payment_for_a_consumer_that_commits_by_itself(synod, protocol):
+    pay(synod, "p1")
+    synod.reject_commit("billing")
+    options = {"group.id": "billing", "group.protocol": protocol, "auto.commit.interval.ms": 100}
+    options |= {"bootstrap.servers": synod.brokers, "auto.offset.reset": "earliest"}
+    consumer = Consumer(options)
+    consumer.subscribe(["payments"])
+    assert [consumer.poll(60).offset() for _ in range(2)] == [0, 0]
+    synod.wait_for_group("billing")
+    consumer.close()
+
+
+def test_rejected_commit_fails_a_transaction(synod):
+    producer = Producer({"bootstrap.servers": synod.brokers, "transactional.id": "biller"})
+    consumer = Consumer({"bootstrap.servers": synod.brokers, "group.id": "billing"})
+    pay(synod, "p1")
+    consumer.subscribe(["payments"])
+    while not consumer.assignment():
+        consumer.poll(0.1)
+    producer.init_transactions()
+    producer.begin_transaction()
+    synod.reject_commit("billing")
+    offsets = [TopicPartition("payments", 0, 1)]
+    with pytest.raises(KafkaException) as raised:
+        producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata())
+    assert raised.value.args[0].txn_requires_abort()
+    consumer.close()

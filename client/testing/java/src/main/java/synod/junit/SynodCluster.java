@@ -6,8 +6,10 @@ import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
+import java.util.Map;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.junit.jupiter.api.extension.AfterAllCallback;
@@ -18,20 +20,31 @@ import org.junit.jupiter.api.extension.ExtensionContext;
 
 /**
  * A throwaway Synod cluster on free ports, for a field with {@code @RegisterExtension}. An instance
- * field gives each test a cluster, and a static field gives one to the whole class. Each fault
- * returns when it has taken effect.
+ * field gives each test a cluster, and a static field gives one to the whole class. Classes can
+ * also have a {@linkplain #shared shared} one. Each fault returns when it has taken effect.
  *
  * <p>It runs {@code synod dev}, from the variable {@code SYNOD_BINARY} or from the {@code PATH}.
  */
 public final class SynodCluster
     implements BeforeAllCallback, BeforeEachCallback, AfterEachCallback, AfterAllCallback {
 
-  /** A kind of request whose response can be dropped. */
+  /** A kind of request that can have a fault. */
   public enum Request {
     PRODUCE,
+    FETCH,
     COMMIT,
-    TRANSACTION
+    JOIN,
+    HEARTBEAT,
+    TRANSACTION,
+    SQS,
+    REGISTRY;
+
+    private String word() {
+      return name().toLowerCase(Locale.ROOT);
+    }
   }
+
+  private static final Map<List<String>, SynodCluster> SHARED = new HashMap<>();
 
   private final List<String> flags;
   private final ByteArrayOutputStream log = new ByteArrayOutputStream();
@@ -45,6 +58,14 @@ public final class SynodCluster
   /** Takes the flags of {@code synod dev}, such as {@code --brokers=3}. */
   public SynodCluster(String... flags) {
     this.flags = List.of(flags);
+  }
+
+  /**
+   * The running cluster that all callers with these flags share. It ends with the JVM, so it
+   * outlives a Spring context that is cached between classes.
+   */
+  public static synchronized SynodCluster shared(String... flags) {
+    return SHARED.computeIfAbsent(List.of(flags), key -> new SynodCluster(flags).startShared());
   }
 
   /** The value for {@code bootstrap.servers}. */
@@ -70,6 +91,26 @@ public final class SynodCluster
   /** The URL of the HTTP API. */
   public String http() {
     return address("http");
+  }
+
+  /** The value for {@code security.protocol}. */
+  public String protocol() {
+    return address("protocol");
+  }
+
+  /** With {@code --sasl}, the name of a super user. */
+  public String user() {
+    return address("user");
+  }
+
+  /** With {@code --sasl}, that user's password. */
+  public String password() {
+    return address("password");
+  }
+
+  /** With {@code --tls}, the path of the CA's certificate, a trust store of the type PEM. */
+  public String caFile() {
+    return address("ca_file");
   }
 
   /** The faults so far, and the brokers' warnings. */
@@ -119,17 +160,42 @@ public final class SynodCluster
 
   /** Has the next such request carried out, and its connection reset. */
   public void dropResponse(Request request) {
-    run("drop-response", request.name().toLowerCase(Locale.ROOT));
+    run("drop-response", request.word());
   }
 
-  /** Has the next offset commit rejected. */
+  /**
+   * Has the next such request fail with a Kafka error, or with "500" or "throttle". Flags such as
+   * {@code --topic=orders} and {@code --count=3} choose the requests.
+   */
+  public void fail(Request request, String error, String... flags) {
+    List<String> words = new ArrayList<>(List.of("fail", request.word(), error));
+    words.addAll(List.of(flags));
+    run(words.toArray());
+  }
+
+  /** Takes a consumer's partitions away at the next offset commit, which then fails. */
   public void rejectCommit() {
     run("reject-commit");
   }
 
-  /** Delivers all delayed jobs and scheduled records. */
+  /** Rejects the next offset commit of one group. */
+  public void rejectCommit(String group) {
+    run("reject-commit", "--group=" + group);
+  }
+
+  /** Delivers all delayed jobs and scheduled records, and ends all backoffs and locks. */
   public void makeDue() {
     run("make-due");
+  }
+
+  /** Waits for at most 30 s until a topic has this many committed records. */
+  public void waitForRecords(String topic, long count) {
+    run("wait-for-records", "--", topic, count);
+  }
+
+  /** Waits for at most 30 s until a group or a queue has no lag. */
+  public void waitForGroup(String group) {
+    run("wait-for-group", "--", group);
   }
 
   /** Ends all faults. */
@@ -192,6 +258,19 @@ public final class SynodCluster
     }
   }
 
+  private SynodCluster startShared() {
+    try {
+      start();
+    } catch (IOException error) {
+      throw new UncheckedIOException(error);
+    } catch (InterruptedException error) {
+      Thread.currentThread().interrupt();
+      throw new IllegalStateException(error);
+    }
+    owner = "the JVM";
+    return this;
+  }
+
   private void start() throws IOException, InterruptedException {
     ProcessBuilder command = command(flags);
     command.command().add("--json");
@@ -229,10 +308,12 @@ public final class SynodCluster
 
   /** No address has a character that JSON escapes, so this needs no library. */
   private String address(String key) {
-    Pattern field = Pattern.compile('"' + key + "\":\"([^\"]*)");
-    Matcher found = field.matcher(addresses == null ? "" : addresses);
-    if (!found.find()) {
+    if (addresses == null) {
       throw new IllegalStateException("the cluster does not run; add @RegisterExtension");
+    }
+    Matcher found = Pattern.compile('"' + key + "\":\"([^\"]*)").matcher(addresses);
+    if (!found.find()) {
+      throw new IllegalStateException("the cluster has no " + key + "; add --sasl or --tls");
     }
     return found.group(1);
   }

@@ -30,8 +30,10 @@ class SynodClusterTest {
     SYNOD.isolate(3);
     SYNOD.latency(7);
     SYNOD.rejectCommit();
+    SYNOD.fail(SynodCluster.Request.PRODUCE, "NOT_ENOUGH_REPLICAS", "--topic=orders");
     String status = SYNOD.run("status");
-    assertTrue(status.matches("(?s).*killed.*paused.*isolated +7 ms.*reject-commit"), status);
+    String expected = "(?s).*killed.*paused.*isolated +7 ms.*reject-commit.*fail-produce";
+    assertTrue(status.matches(expected), status);
     SYNOD.heal();
     SYNOD.reset();
     var error = assertThrows(IllegalStateException.class, () -> SYNOD.kill(4));
@@ -49,6 +51,23 @@ class SynodClusterTest {
       System.setErr(original);
     }
     assertTrue(printed.toString().contains("kill broker=1"), printed::toString);
+  }
+
+  @Test
+  void sharedClusterOutlivesTheClassesThatUseIt() {
+    String brokers = SynodCluster.shared().brokers();
+    LauncherFactory.create().execute(request().selectors(selectClass(Sharing.class)).build());
+    assertEquals(brokers, SynodCluster.shared().brokers());
+    assertTrue(SynodCluster.shared().run("status").contains("7 ms"));
+  }
+
+  static class Sharing {
+    @RegisterExtension static final SynodCluster SHARED = SynodCluster.shared();
+
+    @Test
+    void leavesTrace() {
+      SHARED.latency(7);
+    }
   }
 
   /** Maven does not run nested classes by itself. */
