@@ -15,14 +15,7 @@ export interface Options {
 
 /** A kind of request that can have a fault. */
 export type Request =
-  | "produce"
-  | "fetch"
-  | "commit"
-  | "join"
-  | "heartbeat"
-  | "transaction"
-  | "sqs"
-  | "registry";
+  "produce" | "fetch" | "commit" | "join" | "heartbeat" | "transaction" | "sqs" | "registry";
 
 export interface Status {
   brokers: {
