@@ -92,10 +92,9 @@ impl Coordinator {
         self.context.submit(reply, move |state| {
             let mut records = Vec::new();
             for group in state.waiting_for(producer_id) {
-                let pending = state.group(group).into_iter().flat_map(|facts| facts.pending.iter());
-                let ended = pending
-                    .filter(|((_, id), offset)| *id == producer_id && offset.last_marker < marker);
-                for ((partition, id), offset) in ended {
+                let pending = state.group(group).and_then(|facts| facts.pending.get(&producer_id));
+                let offsets = pending.into_iter().flatten();
+                for (partition, offset) in offsets.filter(|(_, it)| it.last_marker < marker) {
                     let (group, partition) = (group.clone(), partition.clone());
                     if is_commit {
                         let (group, partition) = (group.clone(), partition.clone());
@@ -103,7 +102,7 @@ impl Coordinator {
                         let offset = Arc::new(offset);
                         records.push(GroupRecord::Committed { group, partition, offset });
                     }
-                    let (producer_id, offset) = (*id, None);
+                    let offset = None;
                     records.push(GroupRecord::Pending { group, partition, producer_id, offset });
                 }
             }

@@ -302,14 +302,24 @@ fn stored(value: &GroupMetadataValue) -> StoredGroup {
 }
 
 /// Inserts or removes the value of a key, and returns the previous one.
-pub(super) fn set<K: Ord, V: Clone>(map: &mut Map<K, V>, key: K, value: Option<V>) -> Option<V> {
-    let old = map.get(&key).cloned();
-    if let Some(value) = value {
-        map.insert_mut(key, value);
-    } else {
-        map.remove_mut(&key);
+pub(super) fn set<K: Ord + Clone, V: Clone>(
+    map: &mut Map<K, V>,
+    key: K,
+    value: Option<V>,
+) -> Option<V> {
+    match (map.get_mut(&key), value) {
+        (Some(old), Some(value)) => Some(std::mem::replace(old, value)),
+        (Some(old), None) => {
+            let old = old.clone();
+            map.remove_mut(&key);
+            Some(old)
+        }
+        (None, Some(value)) => {
+            map.insert_mut(key, value);
+            None
+        }
+        (None, None) => None,
     }
-    old
 }
 
 impl StateRecord {

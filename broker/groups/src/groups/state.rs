@@ -1,6 +1,7 @@
 //! The replicated state of groups, which results from the coordinator's log.
 
 use std::collections::BTreeSet;
+use std::mem::take;
 use std::sync::Arc;
 
 use rpds::RedBlackTreeMapSync as Map;
@@ -31,8 +32,8 @@ pub struct GroupFacts {
     pub modern: Option<Arc<ModernGroup>>,
     /// Its committed offsets.
     pub offsets: Map<TopicPartition, Arc<CommittedOffset>>,
-    /// Offsets that are committed if the transaction of a producer is.
-    pub pending: Map<(TopicPartition, i64), Arc<CommittedOffset>>,
+    /// Offsets that are committed if the transaction of a producer is, by the producer's id.
+    pub pending: Map<i64, Map<TopicPartition, Arc<CommittedOffset>>>,
     /// The states of its share partitions, or of schedules.
     pub partitions: States,
     pub(super) pages: Pages,
@@ -59,8 +60,21 @@ impl GroupFacts {
 
     /// The producers whose transactions may commit an offset of a partition.
     pub fn pending_of(&self, partition: &TopicPartition) -> impl Iterator<Item = i64> {
-        let of = self.pending.iter().filter(move |((it, _), _)| it == partition);
-        of.map(|((_, producer_id), _)| *producer_id)
+        let of = self.pending.iter().filter(move |(_, offsets)| offsets.contains_key(partition));
+        of.map(|(producer_id, _)| *producer_id)
+    }
+
+    /// Returns the previous offset.
+    fn set_pending(
+        &mut self,
+        producer_id: i64,
+        at: &TopicPartition,
+        offset: Option<Arc<CommittedOffset>>,
+    ) -> Option<Arc<CommittedOffset>> {
+        let mut offsets = self.pending.get_mut(&producer_id).map(take).unwrap_or_default();
+        let old = set(&mut offsets, at.clone(), offset);
+        set(&mut self.pending, producer_id, Some(offsets).filter(|it| !it.is_empty()));
+        old
     }
 }
 
@@ -101,8 +115,10 @@ impl GroupsState {
     /// Notes that offsets of a group wait for a producer, or that none do any more.
     fn note_waiting(&mut self, producer_id: i64, group: &Str) {
         let facts = self.group(group);
-        let waits =
-            facts.is_some_and(|it| it.pending.iter().any(|((_, id), _)| *id == producer_id));
+        let waits = facts.is_some_and(|it| it.pending.contains_key(&producer_id));
+        if waits == self.waiting.get(&producer_id).is_some_and(|groups| groups.contains(group)) {
+            return;
+        }
         let mut groups = self.waiting.get(&producer_id).cloned().unwrap_or_default();
         if waits {
             groups.insert(group.clone())
@@ -143,21 +159,22 @@ impl GroupsState {
         size_of: impl Fn(&T) -> Size,
         replace: impl FnOnce(&mut GroupFacts, Option<Arc<T>>) -> Option<Arc<T>>,
     ) {
-        let mut facts = self.groups.get(group).cloned().unwrap_or_default();
-        self.size = self.size - facts.size;
-        let changed = Arc::make_mut(&mut facts);
-        if changed.size == Size::default() {
-            changed.size = Size::of_group(group);
+        if !self.groups.contains_key(group) {
+            let size = Size::of_group(group);
+            self.groups
+                .insert_mut(group.clone(), Arc::new(GroupFacts { size, ..Default::default() }));
+            self.size = self.size + size;
         }
-        let old = replace(changed, part.cloned());
+        // In place, only the first change after a copy of the state copies its path.
+        let Some(facts) = self.groups.get_mut(group).map(Arc::make_mut) else { return };
+        let old = replace(facts, part.cloned());
         let [new, old] =
             [part, old.as_ref()].map(|it| it.map(|it| size_of(it)).unwrap_or_default());
-        changed.size = changed.size + new - old;
+        facts.size = facts.size + new - old;
+        self.size = self.size + new - old;
         if facts.size == Size::of_group(group) {
+            self.size = self.size - facts.size;
             self.groups.remove_mut(group);
-        } else {
-            self.size = self.size + facts.size;
-            self.groups.insert_mut(group.clone(), facts);
         }
     }
 }
@@ -172,10 +189,9 @@ impl StateMachine for GroupsState {
                 self.set_offset(group, partition, Some(offset));
             }
             GroupRecord::Pending { group, partition, producer_id, offset } => {
-                let key = (partition.clone(), *producer_id);
                 let size_of = |offset: &_| Size::of_pending(partition, offset);
                 self.change(group, offset.as_ref(), size_of, |facts, offset| {
-                    set(&mut facts.pending, key, offset)
+                    facts.set_pending(*producer_id, partition, offset)
                 });
                 self.note_waiting(*producer_id, group);
             }
