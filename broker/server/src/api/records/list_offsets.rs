@@ -1,7 +1,7 @@
 //! ListOffsets (2): finds offsets by time, and the ends of logs.
 
-use std::collections::HashMap;
-use std::task::{Poll, ready};
+use std::collections::{HashMap, VecDeque};
+use std::task::Poll;
 use std::time::Duration;
 
 use synod_replica::partition::PartitionView;
@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use super::fetch::is_isolated;
 use super::lookup::Lookup;
 use super::produce::wire_offset;
-use super::time_search;
+use super::time_search::{self, Progress, Step};
 use crate::context::Context;
 
 /// Timestamp that asks for the end of what is decided.
@@ -49,10 +49,15 @@ const REMOTE_SEARCH_COUNT: usize = 128;
 struct Query<'a> {
     topic: Result<&'a str, ErrorCode>,
     asked: &'a ListOffsetsPartition,
-    /// A search by time has found nothing before this offset.
-    searched_end: u64,
+    progress: Progress,
     /// The indexes of its topic and of its partition in the response.
     place: (usize, usize),
+}
+
+enum Outcome {
+    Response(ListOffsetsPartitionResponse),
+    NeedsStep(Step),
+    NeedsDownload,
 }
 
 pub(crate) async fn handle(
@@ -81,7 +86,7 @@ pub(crate) async fn handle(
                 None => continue,
             };
             let place = (topics.len(), partitions.len());
-            queries.push(Query { topic, asked, searched_end: 0, place });
+            queries.push(Query { topic, asked, progress: Progress::Until(0), place });
             let partition_index = asked.partition_index;
             partitions.push(ListOffsetsPartitionResponse { partition_index, ..Default::default() });
         }
@@ -95,7 +100,7 @@ pub(crate) async fn handle(
     ListOffsetsResponse { topics, ..Default::default() }
 }
 
-/// Searches one batch at a time, while the downloads for many partitions run.
+/// Holds one downloaded batch at a time, while the downloads for many partitions run.
 async fn answer_all(
     lookup: &Lookup<'_>,
     queries: Vec<Query<'_>>,
@@ -103,34 +108,44 @@ async fn answer_all(
     topics: &mut [ListOffsetsTopicResponse],
 ) {
     let deadline = Instant::now() + REMOTE_TIMEOUT;
-    let mut unstarted = queries.into_iter();
+    let mut open = VecDeque::from(queries);
     let mut waiting = Vec::new();
-    loop {
-        for mut query in std::mem::take(&mut waiting).into_iter().chain(&mut unstarted) {
+    while !open.is_empty() || !waiting.is_empty() {
+        let mut searching = Vec::new();
+        let mut steps: Vec<Step> = Vec::new();
+        while waiting.len() < REMOTE_SEARCH_COUNT
+            && !steps.last().is_some_and(Step::holds_batch)
+            && let Some(query) = open.pop_front()
+        {
             let (topic, partition) = query.place;
             let response = &mut topics[topic].partitions[partition];
-            match answer(lookup, &mut query, options).await {
-                Poll::Ready(Ok(found)) => *response = found,
-                Poll::Ready(Err(code)) => response.error_code = code,
-                Poll::Pending if Instant::now() < deadline => waiting.push(query),
-                Poll::Pending => response.error_code = ErrorCode::REQUEST_TIMED_OUT,
-            }
-            if waiting.len() == REMOTE_SEARCH_COUNT {
-                break;
+            match answer(lookup, &query, options).await {
+                Ok(Outcome::Response(found)) => *response = found,
+                Ok(Outcome::NeedsStep(step)) => {
+                    searching.push(query);
+                    steps.push(step);
+                }
+                Ok(Outcome::NeedsDownload) if Instant::now() < deadline => waiting.push(query),
+                Ok(Outcome::NeedsDownload) => response.error_code = ErrorCode::REQUEST_TIMED_OUT,
+                Err(code) => response.error_code = code,
             }
         }
-        if waiting.is_empty() {
-            return;
+        if !steps.is_empty() {
+            for (query, progress) in searching.into_iter().zip(time_search::take_all(steps).await) {
+                open.push_front(Query { progress, ..query });
+            }
+        } else if !waiting.is_empty() {
+            sleep(REMOTE_POLL_INTERVAL).await;
+            waiting.drain(..).rev().for_each(|query| open.push_front(query));
         }
-        sleep(REMOTE_POLL_INTERVAL).await;
     }
 }
 
 async fn answer(
     lookup: &Lookup<'_>,
-    query: &mut Query<'_>,
+    query: &Query<'_>,
     (version, is_isolated): (i16, Result<bool, ErrorCode>),
-) -> Poll<Result<ListOffsetsPartitionResponse, ErrorCode>> {
+) -> Result<Outcome, ErrorCode> {
     let Query { topic, asked, .. } = *query;
     let (view, round) =
         lookup.led(topic?, asked.partition_index, asked.current_leader_epoch).await?;
@@ -148,10 +163,17 @@ async fn answer(
         EARLIEST_PENDING_UPLOAD if version >= EARLIEST_PENDING_UPLOAD_FROM => {
             tiered_end.map(|it| (it, -1))
         }
-        timestamp if timestamp >= 0 => {
-            ready!(time_search::first_at(&view, &mut query.searched_end, end, timestamp).await)?
-        }
-        _ => return Poll::Ready(Err(ErrorCode::UNSUPPORTED_VERSION)),
+        timestamp @ 0.. => match query.progress {
+            Progress::Done(found) => found?,
+            Progress::Until(from) if from >= end => None,
+            Progress::Until(from) => {
+                return match Step::prepare(view, from..end, timestamp)? {
+                    Poll::Ready(step) => Ok(Outcome::NeedsStep(step)),
+                    Poll::Pending => Ok(Outcome::NeedsDownload),
+                };
+            }
+        },
+        _ => return Err(ErrorCode::UNSUPPORTED_VERSION),
     };
     let (offset, timestamp) = found.unwrap_or((-1, -1));
     let leader_epoch = match found {
@@ -161,7 +183,7 @@ async fn answer(
         Some(_) if log.is_remote(offset.cast_unsigned()) => None,
         Some(_) => epoch_of(&view, offset).or(i32::try_from(round).ok()),
     };
-    Poll::Ready(Ok(ListOffsetsPartitionResponse {
+    Ok(Outcome::Response(ListOffsetsPartitionResponse {
         partition_index: asked.partition_index,
         error_code: ErrorCode::NONE,
         timestamp,

@@ -5,6 +5,7 @@
 
 use std::cmp::Reverse;
 use std::ops::Range;
+use std::sync::Arc;
 use std::task::{Poll, ready};
 
 use bytes::Bytes;
@@ -30,39 +31,66 @@ struct Candidate {
     newest_older: Found,
 }
 
-/// The first record below `end` with a timestamp at or after `timestamp`.
-///
-/// It is pending while it needs a download. The next call then continues at `searched_end`.
-pub(super) async fn first_at(
-    view: &PartitionView,
-    searched_end: &mut u64,
-    end: u64,
+/// How far the search for the first record at or after a timestamp has come.
+#[derive(Clone, Copy)]
+pub(super) enum Progress {
+    /// There is none before this offset.
+    Until(u64),
+    Done(Result<Found, ErrorCode>),
+}
+
+/// One step of that search, which reads one batch.
+pub(super) struct Step {
+    view: Arc<PartitionView>,
+    offsets: Range<u64>,
     timestamp: i64,
-) -> Poll<Result<Found, ErrorCode>> {
-    while *searched_end < end {
+    local_start: u64,
+    remote: Option<Bytes>,
+}
+
+impl Step {
+    /// It is pending while it needs a download.
+    pub(super) fn prepare(
+        view: Arc<PartitionView>,
+        offsets: Range<u64>,
+        timestamp: i64,
+    ) -> Poll<Result<Step, ErrorCode>> {
         let log = view.reader();
         let local_start = log.local_start();
-        let from = log.start().max(*searched_end);
+        let from = log.start().max(offsets.start);
         let remote = ready!(log.poll_remote(Seek { offset: from, ..Seek::timestamp(timestamp) }));
         let remote = remote.or(Err(ErrorCode::KAFKA_STORAGE_ERROR))?;
         let remote = remote.and_then(|mut it| it.slice.batches.pop());
-        let is_local = remote.is_none();
-        let search = move || match remote {
-            Some(batch) => search_batch(batch, from, timestamp).map(Some),
-            None => search_local(log.local(), from..end, timestamp),
-        };
-        let candidate = blocking(search).await;
-        // Records have moved to the object store between the two searches.
-        if is_local && view.reader().is_remote(local_start) {
-            continue;
-        }
-        let Some(candidate) = candidate? else { break };
-        if candidate.first.is_some() {
-            return Poll::Ready(Ok(candidate.first));
-        }
-        *searched_end = candidate.offsets.end;
+        Poll::Ready(Ok(Step { view, offsets: from..offsets.end, timestamp, local_start, remote }))
     }
-    Poll::Ready(Ok(None))
+
+    pub(super) fn holds_batch(&self) -> bool {
+        self.remote.is_some()
+    }
+
+    fn take(self) -> Progress {
+        let Step { view, offsets, timestamp, local_start, remote } = self;
+        let from = offsets.start;
+        let candidate = match remote {
+            Some(batch) => search_batch(batch, from, timestamp).map(Some),
+            None => match search_local(view.reader().local(), offsets, timestamp) {
+                // Records have moved to the object store since the step was prepared.
+                _ if view.reader().is_remote(local_start) => return Progress::Until(from),
+                candidate => candidate,
+            },
+        };
+        match candidate {
+            Ok(Some(Candidate { offsets, first: None, .. })) => Progress::Until(offsets.end),
+            candidate => Progress::Done(candidate.map(|it| it?.first)),
+        }
+    }
+}
+
+/// The steps share one change of thread, which takes longer than most of them.
+pub(super) async fn take_all(steps: Vec<Step>) -> Vec<Progress> {
+    let count = steps.len();
+    let taken = blocking(move || Ok(steps.into_iter().map(Step::take).collect())).await;
+    taken.unwrap_or_else(|code| vec![Progress::Done(Err(code)); count])
 }
 
 /// The first record with the greatest timestamp below `end`. As in Kafka, this search covers only
