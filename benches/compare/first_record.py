@@ -38,6 +38,8 @@ controller.quorum.voters=1@127.0.0.1:{1}
 log.dirs={2}/data
 offsets.topic.replication.factor=1
 offsets.topic.num.partitions=4
+transaction.state.log.replication.factor=1
+transaction.state.log.min.isr=1
 group.initial.rebalance.delay.ms=0
 """
 
