@@ -62,7 +62,7 @@ enum Command {
     /// Run a broker until SIGTERM or SIGINT
     Serve(serve::ServeArgs),
     /// Run a throwaway cluster for an application's tests, and inject faults
-    Dev(dev::DevArgs),
+    Dev(Box<dev::DevArgs>),
     /// Demonstrate failover on a temporary three-broker cluster
     Demo(demo::DemoArgs),
     /// Validate a configuration, print the default one, or import Kafka's

@@ -204,8 +204,7 @@ impl Stop {
             }
             Stream::Stderr.print(
                 "synod dev: the parent process has ended; deleting the cluster; pass \
-                 --outlive-parent to keep it\n"
-                    .to_owned(),
+                 --outlive-parent to keep it\n",
             );
         };
         tokio::select! {
