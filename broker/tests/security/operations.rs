@@ -37,6 +37,7 @@ fn parameters(deleted_id: &Value) -> BTreeMap<&'static str, Value> {
         ("describe_jobs", json!({"queue": queue, "partition": 0, "offsets": [0]})),
         ("cancel_job", json!({"queue": queue, "partition": 0, "offset": 0})),
         ("run_job", json!({"queue": queue, "partition": 0, "offset": 0})),
+        ("end_timers", json!({"queue": queue, "partition": 0})),
         ("purge_queue", json!({"queue": queue})),
         ("plan_purge", json!({"queue": queue})),
         ("apply_purge", json!({"queue": queue, "ends": {}})),
