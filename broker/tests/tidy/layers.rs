@@ -70,7 +70,7 @@ const MODULES: &[(&str, &[&str])] = &[
         &[
             "waiting write_policy",
             "batch config error fields file_names identity index_block key mmap mutex planted sync",
-            "injected log_error pieces random storage transactions",
+            "log_error pieces random storage transactions",
             "idle_files",
             "descriptors epochs index journal memory producers rewrite start walk",
             "snapshots",
@@ -125,7 +125,7 @@ const MODULES: &[(&str, &[&str])] = &[
     (
         "broker/server/src/",
         &[
-            "clock output routes",
+            "clock injected output routes",
             "connection_slots limits metrics node_identity random timeline",
             "fetch_sessions health memory recent_workers share_sessions",
             "handles metadata_cache net",
