@@ -21,6 +21,8 @@ fn lists_honor_their_parameters() {
         ("/subjects/live/versions?deletedAsNegative=true", "", json!([-1, 2])),
         ("/schemas/ids/1?fetchMaxId=true", "/maxId", json!(2)),
         ("/schemas/ids/2?subject=live", "/version", json!(2)),
+        ("/schemas?resourceType=topic", "/error_code", json!(400)),
+        ("/associations/resources/-/t?resourceType=topic", "/error_code", json!(404)),
         ("/config/gone", "/compatibilityLevel", json!("FULL")),
     ] {
         assert_eq!(registry.get(target).pointer(pointer), Some(&expected), "{target}");

@@ -41,10 +41,14 @@ impl Target {
         let segments = path.split('/').filter(|segment| !segment.is_empty()).map(decoded);
         let parameters =
             Parameters(form_urlencoded::parse(query.as_bytes()).into_owned().collect());
-        if let Some(name) = UNSUPPORTED.iter().find(|name| !parameters.text(name).is_empty()) {
+        let segments: Vec<String> = segments.collect::<Result<_>>()?;
+        // Serializers ask for associations, and go on without them only after the status 404.
+        if segments.first().is_some_and(|first| first == "schemas" || first == "subjects")
+            && let Some(name) = UNSUPPORTED.iter().find(|name| !parameters.text(name).is_empty())
+        {
             return Err(error(BAD_REQUEST, format!("The parameter {name} is not supported.")));
         }
-        Ok(Target { segments: segments.collect::<Result<_>>()?, parameters })
+        Ok(Target { segments, parameters })
     }
 }
 
