@@ -95,7 +95,7 @@ fn real_clients_work_across_regions_through_a_rolling_restart_and_a_reassignment
 }
 
 #[test]
-#[ignore = "interop"]
+#[ignore = "interop: runs alone"]
 fn guarantees_hold_for_real_clients_through_faults_and_membership_changes() {
     CLIENTS.iter().for_each(|client| client.install());
     let first = variable("TEST_LIVE_SEED", 1);
