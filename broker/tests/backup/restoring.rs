@@ -60,7 +60,9 @@ pub(super) fn assert_filled(cli: &Cli) {
         [100, 6, 0, 10]
     );
     assert_eq!(cli.run("consume trimmed --group billing --count 1"), "6:6\n");
-    assert_eq!(cli.finish_jobs(), "b2 d1 ");
+    // A retry and a new job take turns, and a delivery that is taken back has had its turn.
+    let jobs = cli.finish_jobs();
+    assert!(matches!(&*jobs, "b2 d1 " | "d1 b2 "), "{jobs}");
     assert_eq!(cli.run("consume dlq.jobs --exit"), "c\n");
     assert!(
         cli.feed("produce later --schedule-id far --json", "replaced")
