@@ -86,6 +86,8 @@ fn one_broker_becomes_three_and_is_not_needed_any_more() {
     third.restart();
     run("topic move early --to 1,2,3 --wait=60");
     let _fourth = Broker::start_with(&["--join", third.peer(), "--node-id", "17"]);
+    // A removal is refused while the only broker that could take the replica counts as lost.
+    run("cluster health --wait=60");
     run("cluster remove 1 --wait=60");
     let (status, _, said) = first.wait();
     assert!(status.success() && said.contains("was removed"), "{status}: {said}");
