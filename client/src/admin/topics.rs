@@ -14,9 +14,6 @@ use super::{Admin, only};
 use crate::cluster::Topic;
 use crate::{Error, Remedy};
 
-/// The first version of DeleteTopics that names topics by a structure with name and id.
-const DELETE_BY_STATE_VERSION: i16 = 6;
-
 /// A topic to create.
 ///
 /// ```
@@ -225,15 +222,15 @@ impl Admin {
     /// # Errors
     /// [`Error::Broker`], for example `UNKNOWN_TOPIC_ID`.
     pub async fn delete_topic_with_id(&self, name: &str, id: Uuid) -> Result<(), Error> {
-        let version = self.cluster.controller().await?.version::<DeleteTopicsRequest>()?;
-        let mut request =
-            DeleteTopicsRequest { timeout_ms: self.timeout_ms(), ..DeleteTopicsRequest::default() };
-        if version >= DELETE_BY_STATE_VERSION {
-            let name = id.is_zero().then(|| Str::from(name));
-            request.topics = vec![DeleteTopicState { name, topic_id: id }];
-        } else {
-            request.topic_names = vec![Str::from(name)];
-        }
+        // Each version of the request has only one of the two lists.
+        let request = DeleteTopicsRequest {
+            topics: vec![DeleteTopicState {
+                name: id.is_zero().then(|| name.into()),
+                topic_id: id,
+            }],
+            topic_names: vec![name.into()],
+            timeout_ms: self.timeout_ms(),
+        };
         let context = || format!("topic {name}");
         let response = self
             .change(&request, |response| {

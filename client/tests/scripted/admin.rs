@@ -7,8 +7,11 @@ use synod_client::admin::{Admin, NewTopic};
 use synod_client::wire::messages::create_topics::{
     CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse,
 };
+use synod_client::wire::messages::delete_topics::{
+    DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse,
+};
 use synod_client::wire::{ApiKey, ErrorCode};
-use synod_client::{Cluster, Error};
+use synod_client::{ClientConfig, Cluster, Error};
 
 use crate::fake::{Call, Fake, Reply, basics, cluster};
 use crate::world::World;
@@ -22,6 +25,15 @@ pub(crate) fn created(call: &Call, code: ErrorCode) -> Reply {
         ..CreatableTopicResult::default()
     };
     call.answer(&CreateTopicsResponse { topics: vec![topic], ..CreateTopicsResponse::default() })
+}
+
+/// Confirms the deletion of `t`, which the request must name once.
+pub(crate) fn deleted(call: &Call) -> Reply {
+    let request: DeleteTopicsRequest = call.request();
+    let names = request.topics.into_iter().filter_map(|it| it.name).chain(request.topic_names);
+    assert_eq!(names.map(|it| it.to_string()).collect::<Vec<_>>(), ["t"]);
+    let responses = vec![DeletableTopicResult { name: Some("t".into()), ..Default::default() }];
+    call.answer(&DeleteTopicsResponse { responses, ..DeleteTopicsResponse::default() })
 }
 
 /// Creates a topic, with one scripted reply per attempt. Also returns the number of attempts.
@@ -55,6 +67,21 @@ async fn not_controller_error_is_retried() {
     .await;
     assert!(result.is_ok(), "{result:?}");
     assert_eq!(attempts, 3);
+}
+
+#[tokio::test]
+async fn deletion_goes_to_the_successor_of_a_dead_controller() {
+    for older in [false, true] {
+        let mut world = World::start(3, 1, 0).await;
+        world.state().older = older;
+        let second = world.state().addresses[1].to_string();
+        let admin = Admin::new(Cluster::connect(ClientConfig::new([second])).await.unwrap());
+        assert_eq!(admin.cluster().metadata().controller(), Some(1));
+        world.kill(1);
+        world.state().lose(1);
+        admin.delete_topic("t").await.unwrap();
+        assert!(world.state().calls.contains(&(2, ApiKey::DELETE_TOPICS)));
+    }
 }
 
 #[tokio::test]

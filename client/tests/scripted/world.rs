@@ -62,8 +62,8 @@ pub(crate) struct State {
     pub(crate) controller: i32,
     /// Brokers that the metadata omits; ids start at 1.
     pub(crate) lost: Vec<i32>,
-    addresses: Vec<SocketAddr>,
-    /// Whether to emulate brokers whose Fetch has no divergence detection (before version 12).
+    pub(crate) addresses: Vec<SocketAddr>,
+    /// Whether to emulate brokers without divergence detection in Fetch and ids in DeleteTopics.
     pub(crate) older: bool,
     /// The broker id and API of every handled request.
     pub(crate) calls: Vec<(i32, ApiKey)>,
@@ -199,10 +199,13 @@ fn answer(state: &mut State, id: i32, call: &Call) -> Reply {
             call.answer(&response)
         }
         ApiKey::CREATE_TOPICS => admin::created(call, ErrorCode::NONE),
+        ApiKey::DELETE_TOPICS => admin::deleted(call),
         ApiKey::FETCH => answer_fetch(state, id, call),
         ApiKey::LIST_OFFSETS => answer_list_offsets(state, id, call),
         ApiKey::OFFSET_FOR_LEADER_EPOCH => answer_epoch_ends(state, id, call),
-        ApiKey::API_VERSIONS if state.older => call.answer(&versions(&[(ApiKey::FETCH, 11)])),
+        ApiKey::API_VERSIONS if state.older => {
+            call.answer(&versions(&[(ApiKey::FETCH, 11), (ApiKey::DELETE_TOPICS, 5)]))
+        }
         _ => basics(call, &[], &[]).expect("a request that is known here"),
     }
 }
