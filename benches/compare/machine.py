@@ -3,6 +3,7 @@ slow minute: other guests take processors, the device stalls."""
 
 from __future__ import annotations
 
+import ctypes
 import dataclasses
 import fcntl
 import mmap
@@ -73,7 +74,8 @@ def resident_free_memory(size: int) -> Iterator[None]:
     """
     block_size, pipe_size = 2 << 20, 1 << 20
     with ExitStack() as pipes:
-        with open(os.memfd_create("resident"), "wb") as file:
+        # Portable builds of Python have no os.memfd_create.
+        with open(ctypes.CDLL(None).memfd_create(b"resident", 0), "wb") as file:
             file.writelines(repeat(bytes(block_size), size // block_size))
             file.flush()
             for block in range(size // block_size):
