@@ -22,6 +22,7 @@ class Setup:
     directory: Path
     # Short runs without a warm-up, whose figures are meaningless.
     is_smoke_test: bool
+    is_only_breadth: bool
 
 
 def commands(setup: Setup) -> dict[str, str]:
@@ -32,7 +33,9 @@ def commands(setup: Setup) -> dict[str, str]:
     queues += " backlog flow latency failover"
     cloud = "compare/cloud.py synod=BINARY --kafka --cases sustained"
     sqs = "compare/sqs.py BINARY --only flow --json"
+    breadth = "breadth/breadth.py BINARY --json --dir DIRECTORY"
     if setup.is_smoke_test:
+        breadth += " --rounds 1 --seconds 0.05 --warm 0 --only waiting"
         java += " --seconds 0.5 --runs 2 --warm 0 --resident-gib 0"
         queues += " --seconds 1 --runs 1 --warm 0"
         cloud += " --seconds 1 --ramp-up 1 --warm 1"
@@ -41,7 +44,10 @@ def commands(setup: Setup) -> dict[str, str]:
         java += " --seconds 2 --runs 3 --warm 150"
         queues += " --warm 45"
         cloud += " --warm 50"
-    return {
+    of_breadth = {f"breadth-{count}": f"{breadth} --brokers {count}" for count in [1, 3]}
+    if setup.is_only_breadth:
+        return of_breadth
+    return of_breadth | {
         "java-1": f"{java} --brokers 1 --dir DIRECTORY",
         "java-3": f"{java} --brokers 3 --dir DIRECTORY",
         "queues": f"{queues} --dir DIRECTORY",

@@ -180,14 +180,13 @@ def sqs(results: Results) -> list[Comparison]:
     return comparisons
 
 
-def machine(results: Results) -> str:
-    setup = results.setup
+def machine(setup: dict[str, str]) -> str:
     processor = setup["processor"].replace("(R)", "")
     return f"{setup['cores']} cores ({processor}) and {setup['memory_gib']} GiB of memory"
 
 
 def setup_text(results: Results, build: str) -> str:
-    text = f"The figures are from one run of {build}, on a machine with {machine(results)}."
+    text = f"The figures are from one run of {build}, on a machine with {machine(results.setup)}."
     for brokers, cluster in CLUSTERS.items():
         warm_up = results.java[brokers]["warm_up"].get(KAFKA, {"seconds": 0, "steady": False})
         if not warm_up["steady"]:
@@ -217,7 +216,7 @@ def headline(results: Results, build: str) -> str:
     rows.append(("three brokers, a job queue, jobs/s", Comparison("", jobs[0], jobs[1])))
     intro = (
         f"One run of {build} against Kafka {KAFKA_VERSION}, under the Java client at its defaults, "
-        f"with 1 KiB records. All brokers and clients share one disk, {machine(results)}. Synod "
+        f"with 1 KiB records. All brokers and clients share one disk, {machine(results.setup)}. Synod "
         "syncs before it acknowledges, and Kafka does not. Bold marks the cases that Synod loses."
     )
     cells = ([name, *row.cells()] for name, row in rows)
