@@ -51,7 +51,7 @@ pub(crate) fn encode(
     let mut w = Writer::new();
     w.put(&number.to_be_bytes());
     body.write(&mut w, version)?;
-    Ok(w.into_segments().concat().into())
+    Ok(w.into_bytes())
 }
 
 pub(crate) fn decode<T: Field>(

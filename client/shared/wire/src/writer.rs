@@ -137,6 +137,14 @@ impl Writer {
         self.buffer[position..position + 4].copy_from_slice(&value.to_be_bytes());
     }
 
+    /// All that was written, in one buffer without spare capacity.
+    pub(crate) fn into_bytes(self) -> Bytes {
+        match self.payload.is_empty() {
+            true => Bytes::copy_from_slice(&self.buffer),
+            false => self.into_segments().concat().into(),
+        }
+    }
+
     /// The written bytes in order. The buffer is shared between its segments, not copied.
     pub fn into_segments(self) -> Vec<Bytes> {
         let buffer = Bytes::from(self.buffer);
