@@ -45,8 +45,8 @@ impl GroupFacts {
         if at.topic.contains('/') {
             return None;
         }
-        let own = self.offsets.get_key_value(at).filter(|(_, it)| !it.is_of_deleted_topic(image));
-        own.or_else(|| self.offsets.get_key_value(&at.aside(image.topic_id(&at.topic)?)))
+        let own = self.offsets.entry(at).filter(|(_, it)| !it.is_of_deleted_topic(image));
+        own.or_else(|| self.offsets.entry(&at.aside(image.topic_id(&at.topic)?)))
     }
 
     /// All offsets that clients see.

@@ -26,6 +26,7 @@ mod error;
 mod expiry;
 mod memory;
 mod modern;
+mod offset_map;
 mod offsets;
 mod overview;
 pub mod partition_state;

@@ -11,6 +11,7 @@ use super::coordinator::Coordinator;
 use super::deleted_topics::move_aside;
 use super::error::GroupError;
 use super::modern::GroupType;
+use super::offset_map::OffsetMap;
 use super::record::{CommittedOffset, GroupRecord, TopicPartition};
 use super::request::{Claim, Commit, EndTransaction, Fetch, Fetched, Forget, Reply};
 
@@ -93,7 +94,7 @@ impl Coordinator {
             let mut records = Vec::new();
             for group in state.waiting_for(producer_id) {
                 let pending = state.group(group).and_then(|facts| facts.pending.get(&producer_id));
-                let offsets = pending.into_iter().flatten();
+                let offsets = pending.into_iter().flat_map(OffsetMap::iter);
                 for (partition, offset) in offsets.filter(|(_, it)| it.last_marker < marker) {
                     let (group, partition) = (group.clone(), partition.clone());
                     if is_commit {

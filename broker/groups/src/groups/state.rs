@@ -9,6 +9,7 @@ use synod_cluster::state_log::{EncodedRecord, StateError, StateMachine};
 use synod_wire::Str;
 
 use super::modern::{GroupType, ModernGroup};
+use super::offset_map::OffsetMap;
 use super::partition_state::{PageRecord, Pages, StateRecord, States};
 use super::record::{CommittedOffset, GroupRecord, StoredGroup, TopicPartition, set};
 use super::size::Size;
@@ -31,9 +32,9 @@ pub struct GroupFacts {
     /// Its epochs and members, if it is a consumer group or a share group.
     pub modern: Option<Arc<ModernGroup>>,
     /// Its committed offsets.
-    pub offsets: Map<TopicPartition, Arc<CommittedOffset>>,
+    pub offsets: OffsetMap,
     /// Offsets that are committed if the transaction of a producer is, by the producer's id.
-    pub pending: Map<i64, Map<TopicPartition, Arc<CommittedOffset>>>,
+    pub pending: Map<i64, OffsetMap>,
     /// The states of its share partitions, or of schedules.
     pub partitions: States,
     pub(super) pages: Pages,
@@ -72,7 +73,7 @@ impl GroupFacts {
         offset: Option<Arc<CommittedOffset>>,
     ) -> Option<Arc<CommittedOffset>> {
         let mut offsets = self.pending.get_mut(&producer_id).map(take).unwrap_or_default();
-        let old = set(&mut offsets, at.clone(), offset);
+        let old = offsets.set(at, offset);
         set(&mut self.pending, producer_id, Some(offsets).filter(|it| !it.is_empty()));
         old
     }
@@ -139,9 +140,7 @@ impl GroupsState {
         offset: Option<&Arc<CommittedOffset>>,
     ) {
         let size_of = |offset: &_| Size::of_offset(at, offset);
-        self.change(group, offset, size_of, |facts, offset| {
-            set(&mut facts.offsets, at.clone(), offset)
-        });
+        self.change(group, offset, size_of, |facts, offset| facts.offsets.set(at, offset));
     }
 
     fn set_stored(&mut self, group: &Str, stored: Option<&Arc<StoredGroup>>) {
