@@ -74,7 +74,6 @@ impl Fetched {
                     return Ok(false);
                 }
                 match records.next() {
-                    Some(Ok(record)) if record.offset < *position => {}
                     Some(Ok(record)) => {
                         *position = record.offset + 1;
                         let epoch = batch.header().partition_leader_epoch;
@@ -101,7 +100,8 @@ impl Fetched {
                 continue;
             }
             let records = batch.records(max_batch_size);
-            let records = records.map_err(|source| self.corrupt(*position, source))?;
+            let mut records = records.map_err(|source| self.corrupt(*position, source))?;
+            records.skip_to(*position);
             self.current = Some((batch, records));
         }
     }

@@ -108,6 +108,17 @@ impl RecordIter {
         self.scan.next(&self.data, |key, _| std::str::from_utf8(key).map(drop))
     }
 
+    /// Passes the records before `offset`. It stops before an invalid one, whose error comes next.
+    pub fn skip_to(&mut self, offset: i64) {
+        let mut ahead = self.scan.clone();
+        while let Some(Ok(record)) =
+            ahead.next(&self.data, |key, _| std::str::from_utf8(key).map(drop))
+            && record.offset < offset
+        {
+            self.scan = ahead.clone();
+        }
+    }
+
     /// As [`next_ref`](Self::next_ref), and calls `header` with the key and value of each header.
     /// Also returns the record's key, value and headers as they are encoded, for
     /// [`BatchBuilder::append_encoded`](super::BatchBuilder::append_encoded).
