@@ -101,8 +101,7 @@ impl Context {
     /// For a request on the same connection.
     pub(crate) fn of_request(&self, header: &RequestHeader, rights: Rights) -> Context {
         let has_quotas = !self.broker().image_reader().look(|it| it.security().quotas.is_empty());
-        let metered_as =
-            has_quotas.then(|| header.client_id.as_ref().map_or(Str::EMPTY, Str::detached));
+        let metered_as = has_quotas.then(|| header.client_id.clone().unwrap_or_default());
         Context { connection: self.connection.clone(), api: header.key(), rights, metered_as }
     }
 

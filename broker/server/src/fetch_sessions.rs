@@ -138,11 +138,7 @@ struct Entry {
 }
 
 impl Entry {
-    fn new(mut wanted: Wanted) -> Entry {
-        // Copy the name, which would otherwise keep the connection's whole read buffer alive.
-        if let TopicKey::Name(name) = &mut wanted.topic {
-            *name = name.detached();
-        }
+    fn new(wanted: Wanted) -> Entry {
         Entry { wanted, told: None, checked: Checked::default() }
     }
 }
@@ -335,20 +331,6 @@ mod tests {
 
     fn places(turn: &Turn) -> Vec<(TopicKey, i32)> {
         turn.wanted.iter().map(|w| (w.topic.clone(), w.partition)).collect()
-    }
-
-    #[test]
-    fn session_does_not_keep_the_buffer_of_a_request() {
-        let (sessions, buffer) = (Sessions::new(1), bytes::Bytes::from(b"orders".to_vec()));
-        let begin = |claim| {
-            let topic = TopicKey::Name(Str::from_utf8(buffer.clone()).unwrap());
-            let all = vec![Wanted { topic, ..wanted("", 0, 0) }];
-            sessions.begin(claim, all, &[], Instant::now()).unwrap().session_id
-        };
-        let id = begin(claim(0, INITIAL_EPOCH));
-        assert!(buffer.is_unique());
-        begin(claim(id, 1));
-        assert!(buffer.is_unique());
     }
 
     #[test]

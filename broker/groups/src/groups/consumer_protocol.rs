@@ -18,8 +18,7 @@ pub(super) fn subscribed_topics(metadata: &Bytes) -> Result<BTreeSet<Str>, Decod
     let version = Version { number: 0, flexible: false };
     let mut reader = Reader::new(metadata.clone());
     i16::read(&mut reader, version)?;
-    let topics = Vec::<Str>::read(&mut reader, version)?;
-    Ok(topics.iter().map(Str::detached).collect())
+    Ok(Vec::<Str>::read(&mut reader, version)?.into_iter().collect())
 }
 
 #[cfg(test)]

@@ -184,9 +184,8 @@ impl GroupRecord {
         let Some(key) = record.key.clone() else { return Ok(Self::Unknown) };
         Ok(match (OffsetsKey::decode(key.clone())?, record.value.clone()) {
             (OffsetsKey::Offset(key), value) => {
-                let group = key.group.detached();
-                let partition =
-                    TopicPartition { topic: key.topic.detached(), partition: key.partition };
+                let OffsetCommitKey { group, topic, partition } = key;
+                let partition = TopicPartition { topic, partition };
                 match value {
                     Some(value) => {
                         let offset = Arc::new(committed(&OffsetCommitValue::decode(value)?));
@@ -197,13 +196,13 @@ impl GroupRecord {
             }
             (OffsetsKey::Pending(key), value) => {
                 let PendingOffsetKey { group, topic, partition, producer_id } = key;
-                let partition = TopicPartition { topic: topic.detached(), partition };
+                let partition = TopicPartition { topic, partition };
                 let value = value.map(OffsetCommitValue::decode).transpose()?;
                 let offset = value.map(|value| Arc::new(committed(&value)));
-                Self::Pending { group: group.detached(), partition, producer_id, offset }
+                Self::Pending { group, partition, producer_id, offset }
             }
             (OffsetsKey::Group(key), value) => {
-                let group = key.group.detached();
+                let group = key.group;
                 match value {
                     Some(value) => {
                         let stored = Arc::new(stored(&GroupMetadataValue::decode(value)?));
@@ -247,7 +246,7 @@ fn committed(value: &OffsetCommitValue) -> CommittedOffset {
     CommittedOffset {
         offset: value.offset,
         leader_epoch: Some(value.leader_epoch).filter(|epoch| *epoch >= 0),
-        metadata: value.metadata.detached(),
+        metadata: value.metadata.clone(),
         commit_ms: value.commit_timestamp,
         expire_ms: Some(value.expire_timestamp).filter(|time| *time != -1),
         topic_id: value.topic_id,
@@ -279,10 +278,10 @@ fn group_value(stored: &StoredGroup) -> GroupMetadataValue {
 
 fn stored(value: &GroupMetadataValue) -> StoredGroup {
     let members = value.members.iter().map(|member| StoredMember {
-        id: member.member_id.detached(),
-        instance: member.group_instance_id.as_ref().map(Str::detached),
-        client_id: member.client_id.detached(),
-        client_host: member.client_host.detached(),
+        id: member.member_id.clone(),
+        instance: member.group_instance_id.clone(),
+        client_id: member.client_id.clone(),
+        client_host: member.client_host.clone(),
         rebalance_timeout_ms: match member.rebalance_timeout {
             -1 => member.session_timeout,
             timeout => timeout,
@@ -292,10 +291,10 @@ fn stored(value: &GroupMetadataValue) -> StoredGroup {
         assignment: Bytes::copy_from_slice(&member.assignment),
     });
     StoredGroup {
-        protocol_type: Some(value.protocol_type.detached()).filter(|kind| !kind.is_empty()),
+        protocol_type: Some(value.protocol_type.clone()).filter(|kind| !kind.is_empty()),
         generation: value.generation,
-        protocol: value.protocol.as_ref().map(Str::detached),
-        leader: value.leader.as_ref().map(Str::detached),
+        protocol: value.protocol.clone(),
+        leader: value.leader.clone(),
         since_ms: Some(value.current_state_timestamp).filter(|time| *time != -1),
         members: members.collect(),
     }

@@ -1,6 +1,6 @@
 //! Group coordinator request and response types, independent of the wire protocol.
 //!
-//! A value that may outlive its request must not share the request's buffer. Code that builds these
+//! Bytes that may outlive their request must not share the request's buffer. Code that builds these
 //! values from a frame must copy them.
 
 use std::collections::BTreeSet;

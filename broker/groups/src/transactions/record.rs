@@ -63,7 +63,7 @@ impl TransactionRecord {
     pub fn decode(record: &EncodedRecord) -> Result<Self, StateError> {
         let Some(key) = record.key.clone() else { return Ok(Self::Unknown) };
         let Some(key) = TransactionKey::decode(key)? else { return Ok(Self::Unknown) };
-        let id = key.transactional_id.detached();
+        let id = key.transactional_id.clone();
         Ok(match record.value.clone() {
             Some(value) => {
                 let transaction = Arc::new(transaction(&TransactionValue::decode(value)?)?);
@@ -102,7 +102,7 @@ fn transaction(value: &TransactionValue) -> Result<Transaction, StateError> {
     let topics = value.transaction_partitions.iter().flatten();
     let partitions: BTreeSet<_> = topics
         .flat_map(|topic| {
-            let name = topic.topic.detached();
+            let name = topic.topic.clone();
             let one = move |id: &i32| TopicPartition { topic: name.clone(), partition: *id };
             topic.partition_ids.iter().map(one)
         })

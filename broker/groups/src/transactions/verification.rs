@@ -51,7 +51,7 @@ impl Verification {
         let Verification { id, who, partition, verify_only } = self;
         let reply = reply.or_if_dropped(Err(TransactionError::NotCoordinator));
         let Some(key) = coordinator_key(&calls.image(), TRANSACTIONS_TOPIC, &id) else { return };
-        let (id, partitions) = (id.detached(), BTreeSet::from([partition]));
+        let (id, partitions) = (id.clone(), BTreeSet::from([partition]));
         let request = match verify_only {
             true => TransactionRequest::Verify(id, who, partitions, reply),
             // Such a producer gets a new epoch for each transaction: its connection is irrelevant.
@@ -80,7 +80,7 @@ impl Verification {
         Some(Verification {
             id: transaction.transactional_id.clone(),
             who: Producer { id: transaction.producer_id, epoch: transaction.producer_epoch },
-            partition: TopicPartition { topic: topic.name.detached(), partition },
+            partition: TopicPartition { topic: topic.name.clone(), partition },
             verify_only: transaction.verify_only,
         })
     }

@@ -164,7 +164,9 @@ impl Nullable for Str {
         if length > STRING_SIZE_MAX {
             return Err(r.error(DecodeErrorKind::StringTooLong(length)));
         }
-        match Str::from_utf8(r.bytes(length)?) {
+        // A string that is cut short is reported as that.
+        r.reserve_text(length.min(r.remaining()))?;
+        match Str::from_utf8(r.borrowed(length)?) {
             Ok(text) => Ok(Some(text)),
             Err(_) => Err(r.error(DecodeErrorKind::NotUtf8)),
         }

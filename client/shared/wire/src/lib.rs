@@ -53,7 +53,7 @@
 //! * **Hostile input is an ordinary error.** Counts are checked against the bytes left before
 //!   anything is reserved, all reservations count against the [`Reader`]'s budget, nothing
 //!   panics, and a [`DecodeError`] names field and position.
-//! * **Payload is not copied.** Decoded strings and records are slices of the frame; encoded
+//! * **Payload is not copied.** Decoded records are slices of the frame, and encoded
 //!   records are segments of the [`Frame`], by reference.
 //! * **Encoding depends on the version.** It omits fields that the version does not have and loses
 //!   nothing else, so the caller must know which version it fills a message for.

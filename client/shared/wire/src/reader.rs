@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::Str;
 use crate::error::{DecodeError, DecodeErrorKind};
 
 /// What a message may use beyond a multiple of its frame, so that small frames need no thought.
@@ -18,7 +19,7 @@ const BUDGET_MAX: usize = 64 << 20;
 ///
 /// Reading never panics and never allocates on the word of the input alone: a count is compared
 /// with the bytes left before anything is reserved, and the sum of all reservations is bounded by
-/// the reader's *budget*. Strings and byte strings are slices of the frame.
+/// the reader's *budget*. Byte strings are slices of the frame, and text is copied.
 #[derive(Clone, Debug)]
 pub struct Reader {
     frame: Bytes,
@@ -110,6 +111,13 @@ impl Reader {
         Ok(self.frame.slice(start..start + size))
     }
 
+    /// As [`Reader::bytes`], without sharing the frame.
+    #[inline]
+    pub(crate) fn borrowed(&mut self, size: usize) -> Result<&[u8], DecodeError> {
+        let start = self.advance(size)?;
+        Ok(&self.frame[start..start + size])
+    }
+
     /// Passes over `size` bytes.
     ///
     /// # Errors
@@ -165,12 +173,21 @@ impl Reader {
         if count > remaining / wire_size.max(1) {
             return Err(self.error(DecodeErrorKind::CountTooLarge { count, remaining }));
         }
-        let memory = count.saturating_mul(size_of::<T>());
-        match self.budget.checked_sub(memory) {
-            Some(rest) => self.budget = rest,
-            None => return Err(self.error(DecodeErrorKind::BudgetExceeded)),
-        }
+        self.charge(count.saturating_mul(size_of::<T>()))?;
         Ok(Vec::with_capacity(count))
+    }
+
+    /// Charges the budget for a copy of so many bytes of text.
+    #[inline]
+    pub(crate) fn reserve_text(&mut self, size: usize) -> Result<(), DecodeError> {
+        self.charge(Str::heap_size(size))
+    }
+
+    #[inline]
+    fn charge(&mut self, memory: usize) -> Result<(), DecodeError> {
+        let rest = self.budget.checked_sub(memory);
+        self.budget = rest.ok_or_else(|| self.error(DecodeErrorKind::BudgetExceeded))?;
+        Ok(())
     }
 
     /// Confines reading to the next `size` bytes, until [`Reader::leave`] is given the result.

@@ -10,7 +10,7 @@ use synod_groups::groups::request::Reply;
 use synod_groups::groups::{GroupError, GroupRequest, OFFSETS_TOPIC};
 use synod_replica::partition::PartitionView;
 use synod_replica::shard::ShardRequest;
-use synod_wire::{ErrorCode, Str};
+use synod_wire::ErrorCode;
 
 use crate::api::error_codes::of_group_error;
 use crate::api::records::succession::taken_over;
@@ -74,9 +74,4 @@ pub(crate) fn hosted(context: &Context, topic: &str) -> Vec<Arc<PartitionView>> 
 /// The code of an outcome.
 pub(crate) fn code_of(outcome: Result<(), GroupError>) -> ErrorCode {
     outcome.map_or_else(of_group_error, |()| ErrorCode::NONE)
-}
-
-/// A copy that does not keep the request's frame in memory.
-pub(crate) fn detached(text: Option<&Str>) -> Option<Str> {
-    text.map(Str::detached)
 }

@@ -42,7 +42,7 @@ async fn delete(context: &Context, header: &RequestHeader, group_id: Str) -> Del
         return DeletableGroupResult { group_id, error_code };
     }
     let deletion = Requester(context, header).begin("group deletion", &group_id);
-    let names = vec![group_id.detached()];
+    let names = vec![group_id.clone()];
     let asked = ask_group(context, &group_id, |reply| GroupRequest::Delete(names, reply)).await;
     let error_code = match asked {
         Ok(mut outcomes) => outcomes.pop().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, code_of),

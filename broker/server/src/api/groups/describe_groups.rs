@@ -45,7 +45,7 @@ async fn describe(context: &Context, group_id: Str) -> DescribedGroup {
     if let Err(error_code) = context.check(Group, &group_id) {
         return DescribedGroup { error_code, group_id, ..Default::default() };
     }
-    let names = vec![group_id.detached()];
+    let names = vec![group_id.clone()];
     let asked = ask_group(context, &group_id, |reply| GroupRequest::Describe(names, reply)).await;
     let described = match asked {
         Ok(mut described) => described.pop().flatten(),

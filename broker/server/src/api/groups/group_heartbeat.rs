@@ -12,7 +12,7 @@ use synod_wire::messages::share_group_heartbeat::{
 use synod_wire::security::ResourceType::{Group, Topic};
 use synod_wire::{ErrorCode, RequestHeader, Str, Uuid};
 
-use super::coordinator::{ask, detached};
+use super::coordinator::ask;
 use super::topic_regex;
 use crate::api::error_codes::of_group_error;
 use crate::context::Context;
@@ -132,19 +132,19 @@ fn heartbeat(
             .collect()
     });
     ModernHeartbeat {
-        group: request.group_id.detached(),
+        group: request.group_id.clone(),
         group_type,
-        member: request.member_id.detached(),
+        member: request.member_id.clone(),
         epoch: request.member_epoch,
-        client_id: detached(header.client_id.as_ref()).unwrap_or_default(),
+        client_id: header.client_id.clone().unwrap_or_default(),
         // As Java writes an address.
         client_host: format!("/{}", context.peer().ip()).into(),
-        instance: detached(request.instance_id.as_ref()),
-        rack: detached(request.rack_id.as_ref()),
+        instance: request.instance_id.clone(),
+        rack: request.rack_id.clone(),
         rebalance_timeout_ms: Some(request.rebalance_timeout_ms).filter(|timeout| *timeout != -1),
-        topics: topics.map(|topics| topics.iter().map(Str::detached).collect()),
-        regex: detached(request.subscribed_topic_regex.as_ref()),
-        assignor: detached(request.server_assignor.as_ref()),
+        topics: topics.cloned(),
+        regex: request.subscribed_topic_regex.clone(),
+        assignor: request.server_assignor.clone(),
         owned,
     }
 }

@@ -6,7 +6,7 @@ use synod_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 use synod_wire::security::ResourceType::Group;
 use synod_wire::{ErrorCode, RequestHeader};
 
-use super::coordinator::{ask_group, detached};
+use super::coordinator::ask_group;
 use crate::context::Context;
 
 pub(crate) async fn handle(
@@ -18,9 +18,9 @@ pub(crate) async fn handle(
         return HeartbeatResponse { error_code, ..Default::default() };
     }
     let claim = Claim {
-        group: request.group_id.detached(),
-        member: request.member_id.detached(),
-        instance: detached(request.group_instance_id.as_ref()),
+        group: request.group_id.clone(),
+        member: request.member_id.clone(),
+        instance: request.group_instance_id.clone(),
         generation: request.generation_id,
     };
     let asked =

@@ -9,7 +9,7 @@ use synod_wire::messages::join_group::{
 use synod_wire::security::ResourceType::Group;
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
-use super::coordinator::{ask, detached};
+use super::coordinator::ask;
 use crate::api::error_codes::of_group_error;
 use crate::context::Context;
 use crate::random::random_id;
@@ -38,7 +38,7 @@ pub(crate) async fn handle(
             ..Default::default()
         };
     }
-    let member = request.member_id.detached();
+    let member = request.member_id.clone();
     let answer = match new_member_id(header, &request) {
         Ok(new_member) => {
             let group = request.group_id.clone();
@@ -95,17 +95,17 @@ fn join(
 ) -> Join {
     let version = header.api_version;
     let protocols = request.protocols.iter().map(|protocol| Protocol {
-        name: protocol.name.detached(),
+        name: protocol.name.clone(),
         metadata: Bytes::copy_from_slice(&protocol.metadata),
     });
     Join {
-        group: request.group_id.detached(),
-        member: request.member_id.detached(),
-        instance: detached(request.group_instance_id.as_ref()),
+        group: request.group_id.clone(),
+        member: request.member_id.clone(),
+        instance: request.group_instance_id.clone(),
         new_member,
         can_come_back: version >= COME_BACK_VERSION,
         can_skip_assignment: version >= SKIP_VERSION,
-        client_id: detached(header.client_id.as_ref()).unwrap_or_default(),
+        client_id: header.client_id.clone().unwrap_or_default(),
         // As Java writes an address.
         client_host: format!("/{}", context.peer().ip()).into(),
         session_timeout_ms: request.session_timeout_ms,
@@ -113,7 +113,7 @@ fn join(
             0 => request.session_timeout_ms,
             _ => request.rebalance_timeout_ms,
         },
-        protocol_type: request.protocol_type.detached(),
+        protocol_type: request.protocol_type.clone(),
         protocols: protocols.collect(),
     }
 }

@@ -8,7 +8,7 @@ use synod_wire::messages::leave_group::{
 use synod_wire::security::ResourceType::Group;
 use synod_wire::{ErrorCode, RequestHeader};
 
-use super::coordinator::{ask_group, code_of, detached};
+use super::coordinator::{ask_group, code_of};
 use crate::context::Context;
 
 /// First version that removes several members at once.
@@ -30,10 +30,9 @@ pub(crate) async fn handle(
             ..MemberIdentity::default()
         }],
     };
-    let named = members
-        .iter()
-        .map(|member| (member.member_id.detached(), detached(member.group_instance_id.as_ref())));
-    let leave = Leave { group: request.group_id.detached(), members: named.collect() };
+    let named =
+        members.iter().map(|member| (member.member_id.clone(), member.group_instance_id.clone()));
+    let leave = Leave { group: request.group_id.clone(), members: named.collect() };
     let asked = ask_group(context, &request.group_id, |reply| GroupRequest::Leave(leave, reply));
     let outcomes = match asked.await {
         Ok(outcomes) => outcomes,

@@ -10,7 +10,7 @@ use synod_wire::messages::offset_commit::{
 use synod_wire::security::ResourceType::Group;
 use synod_wire::{ErrorCode, RequestHeader, Str, Uuid};
 
-use super::coordinator::{ask_group, code_of, detached};
+use super::coordinator::{ask_group, code_of};
 use crate::api::faults;
 use crate::api::security::topic_rights::TopicRights;
 use crate::context::Context;
@@ -27,9 +27,9 @@ pub(crate) async fn handle(
     mut request: OffsetCommitRequest,
 ) -> OffsetCommitResponse {
     let mut claim = Claim {
-        group: request.group_id.detached(),
-        member: request.member_id.detached(),
-        instance: detached(request.group_instance_id.as_ref()),
+        group: request.group_id.clone(),
+        member: request.member_id.clone(),
+        instance: request.group_instance_id.clone(),
         generation: request.generation_id_or_member_epoch,
     };
     let image = context.image();
@@ -85,7 +85,7 @@ fn offsets(
 ) -> Vec<(TopicPartition, CommittedOffset)> {
     let mut offsets = Vec::new();
     for topic in topics {
-        let name = topic.name.detached();
+        let name = topic.name.clone();
         let topic_id = rights.image.topic_id(&name).map_or(Uuid::default(), |id| Uuid(id.bytes()));
         for partition in &topic.partitions {
             if rights.check(&name, partition.partition_index).is_err() {
@@ -95,7 +95,7 @@ fn offsets(
             let offset = CommittedOffset {
                 offset: partition.committed_offset,
                 leader_epoch: Some(partition.committed_leader_epoch).filter(|epoch| *epoch >= 0),
-                metadata: partition.committed_metadata.as_ref().map_or(Str::EMPTY, Str::detached),
+                metadata: partition.committed_metadata.clone().unwrap_or_default(),
                 topic_id,
                 ..CommittedOffset::default()
             };
@@ -107,7 +107,7 @@ fn offsets(
 
 /// Whether the group's coordinator says that there is no such group.
 async fn is_unknown(context: &Context, group: &Str) -> bool {
-    let names = vec![group.detached()];
+    let names = vec![group.clone()];
     let asked = ask_group(context, group, |reply| GroupRequest::Describe(names, reply)).await;
     asked.is_ok_and(|described| described.iter().all(Option::is_none))
 }

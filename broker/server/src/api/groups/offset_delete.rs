@@ -24,14 +24,14 @@ pub(crate) async fn handle(
     }
     let rights = TopicRights::new(context, request.topics.iter().map(|topic| &topic.name));
     let all = request.topics.iter().flat_map(|topic| {
-        let name = topic.name.detached();
+        let name = topic.name.clone();
         topic.partitions.iter().map(move |partition| TopicPartition {
             topic: name.clone(),
             partition: partition.partition_index,
         })
     });
     let partitions = all.filter(|one| rights.check(&one.topic, one.partition).is_ok()).collect();
-    let forget = Forget { group: request.group_id.detached(), partitions };
+    let forget = Forget { group: request.group_id.clone(), partitions };
     let asked = ask_group(context, &request.group_id, |reply| GroupRequest::Forget(forget, reply));
     let names = Vec::from_iter(request.topics.iter().map(|topic| &*topic.name)).join(", ");
     let deletion = Requester(context, header).begin("offset deletion", &request.group_id).of(names);

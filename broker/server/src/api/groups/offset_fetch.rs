@@ -104,7 +104,7 @@ async fn fetch(
     }
     let partitions = topics.as_ref().map(|topics| {
         let all = topics.iter().flat_map(|topic| {
-            let name = topic.name.detached();
+            let name = topic.name.clone();
             let partition =
                 move |index: &i32| TopicPartition { topic: name.clone(), partition: *index };
             topic.partition_indexes.iter().map(partition)
@@ -114,7 +114,7 @@ async fn fetch(
     // Tools send neither.
     let member = (member_id.is_some() || member_epoch >= 0)
         .then(|| (member_id.unwrap_or_default(), member_epoch));
-    let fetch = Fetch { group: group_id.detached(), partitions, member };
+    let fetch = Fetch { group: group_id.clone(), partitions, member };
     let asked = ask_group(context, &group_id, |reply| GroupRequest::Fetch(fetch, reply)).await;
     let (topics, error_code) = match asked {
         Ok(mut fetched) => {

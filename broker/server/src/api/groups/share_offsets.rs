@@ -236,7 +236,7 @@ async fn ask(
     if group.is_empty() {
         return Err(ErrorCode::INVALID_GROUP_ID);
     }
-    ask_group(context, group, |reply| GroupRequest::State(request(group.detached(), reply))).await
+    ask_group(context, group, |reply| GroupRequest::State(request(group.clone(), reply))).await
 }
 
 fn message(code: ErrorCode) -> Option<Str> {

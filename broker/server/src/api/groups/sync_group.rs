@@ -7,7 +7,7 @@ use synod_wire::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 use synod_wire::security::ResourceType::Group;
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
-use super::coordinator::{ask_group, detached};
+use super::coordinator::ask_group;
 use crate::context::Context;
 
 /// First version in which members must name the protocol that they believe in.
@@ -28,16 +28,16 @@ pub(crate) async fn handle(
     let assignments = request
         .assignments
         .iter()
-        .map(|one| (one.member_id.detached(), Bytes::copy_from_slice(&one.assignment)));
+        .map(|one| (one.member_id.clone(), Bytes::copy_from_slice(&one.assignment)));
     let sync = Box::new(Sync {
         claim: Claim {
-            group: request.group_id.detached(),
-            member: request.member_id.detached(),
-            instance: detached(request.group_instance_id.as_ref()),
+            group: request.group_id.clone(),
+            member: request.member_id.clone(),
+            instance: request.group_instance_id.clone(),
             generation: request.generation_id,
         },
-        protocol_type: detached(request.protocol_type.as_ref()),
-        protocol: detached(request.protocol_name.as_ref()),
+        protocol_type: request.protocol_type.clone(),
+        protocol: request.protocol_name.clone(),
         assignments: assignments.collect(),
     });
     match ask_group(context, &request.group_id, |reply| GroupRequest::Sync(sync, reply)).await {

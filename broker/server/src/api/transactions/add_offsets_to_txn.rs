@@ -53,7 +53,7 @@ async fn add(
     added.map_err(|error| error.code(header.api_version >= FENCED_FROM))?;
     if context.is_librdkafka() {
         *context.awaited_offsets() = Some(AwaitedOffsets {
-            transactional_id: request.transactional_id.detached(),
+            transactional_id: request.transactional_id.clone(),
             deadline: Instant::now() + OFFSETS_TIMEOUT,
         });
     }

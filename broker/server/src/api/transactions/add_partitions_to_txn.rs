@@ -81,7 +81,7 @@ async fn add(
 }
 
 fn partitions_of(topic: &AddPartitionsToTxnTopic) -> impl Iterator<Item = TopicPartition> {
-    let name = topic.name.detached();
+    let name = topic.name.clone();
     topic.partitions.iter().map(move |it| TopicPartition { topic: name.clone(), partition: *it })
 }
 

@@ -41,7 +41,7 @@ pub(super) async fn ask<T: Send + 'static>(
     let view = key.and_then(|key| context.broker().calls().view(key));
     let view = view.filter(|_| !context.is_redirected()).ok_or(TransactionError::NotCoordinator)?;
     taken_over(context, &view, 0).await;
-    let response = ask_service(context, &view, |reply| request(id.detached(), reply)).await;
+    let response = ask_service(context, &view, |reply| request(id.clone(), reply)).await;
     // Without a response the shard has stopped: another broker will know the id.
     response.unwrap_or(Err(TransactionError::NotCoordinator))
 }

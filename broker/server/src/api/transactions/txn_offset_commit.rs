@@ -8,12 +8,12 @@ use synod_wire::messages::txn_offset_commit::{
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 use synod_wire::security::ResourceType::{Group, TransactionalId};
-use synod_wire::{ErrorCode, RequestHeader, Str, Uuid};
+use synod_wire::{ErrorCode, RequestHeader, Uuid};
 
 use super::add_offsets_to_txn::offsets_partition;
 use super::ask_wherever;
 use crate::api::faults;
-use crate::api::groups::coordinator::{ask_group, code_of, detached};
+use crate::api::groups::coordinator::{ask_group, code_of};
 use crate::api::security::topic_rights::TopicRights;
 use crate::context::Context;
 
@@ -71,9 +71,9 @@ async fn commit(
     let last_marker = verify(version < ADDS_FROM).await.map_err(|code| to_client(code, version))?;
     offsets.iter_mut().for_each(|(_, offset)| offset.last_marker = last_marker);
     let mut claim = Claim {
-        group: request.group_id.detached(),
-        member: request.member_id.detached(),
-        instance: detached(request.group_instance_id.as_ref()),
+        group: request.group_id.clone(),
+        member: request.member_id.clone(),
+        instance: request.group_instance_id.clone(),
         generation: request.generation_id,
     };
     faults::reject_commit(context, &mut claim).await;
@@ -112,7 +112,7 @@ fn offsets_of(
     rights: &TopicRights,
     topic: &TxnOffsetCommitRequestTopic,
 ) -> Vec<(TopicPartition, CommittedOffset)> {
-    let name = topic.name.detached();
+    let name = topic.name.clone();
     let topic_id = rights.image.topic_id(&name).map_or(Uuid::default(), |id| Uuid(id.bytes()));
     let known =
         topic.partitions.iter().filter(|it| rights.check(&name, it.partition_index).is_ok());
@@ -121,7 +121,7 @@ fn offsets_of(
         let offset = CommittedOffset {
             offset: it.committed_offset,
             leader_epoch: Some(it.committed_leader_epoch).filter(|epoch| *epoch >= 0),
-            metadata: it.committed_metadata.as_ref().map_or(Str::EMPTY, Str::detached),
+            metadata: it.committed_metadata.clone().unwrap_or_default(),
             topic_id,
             ..CommittedOffset::default()
         };

@@ -143,7 +143,7 @@ impl Iterator for RecordIter {
         let mut headers = Vec::new();
         let record = scan.next(data, |key, value| {
             if size_of_val(&headers[..]) <= *limit {
-                headers.push((Str::from_utf8(data.slice_ref(key))?, owned(value)));
+                headers.push((Str::from_utf8(key)?, owned(value)));
             }
             Ok(())
         })?;

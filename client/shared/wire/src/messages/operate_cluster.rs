@@ -37,8 +37,11 @@ impl Field for OperateClusterRequest {
         r.set_context("OperateClusterRequest");
         let operation = match version.number {
             0 => Str::read(r, version)?,
-            _ => Str::from_utf8(Bytes::read(r, version)?)
-                .map_err(|_| r.error(DecodeErrorKind::NotUtf8))?,
+            _ => {
+                let bytes = Bytes::read(r, version)?;
+                r.reserve_text(bytes.len())?;
+                Str::from_utf8(bytes).map_err(|_| r.error(DecodeErrorKind::NotUtf8))?
+            }
         };
         Ok(Self { operation, dry_run: bool::read(r, version)? })
     }

@@ -64,7 +64,7 @@ pub(super) async fn check_transactions(
 fn partition_at(response: &ProduceResponse, place: &Place) -> TopicPartition {
     let topic = &response.responses[place.topic];
     let partition = topic.partition_responses[place.partition].index;
-    TopicPartition { topic: topic.name.detached(), partition }
+    TopicPartition { topic: topic.name.clone(), partition }
 }
 
 async fn verify(
