@@ -101,6 +101,12 @@ const _: () = assert!(CHECK_QUORUM_TICKS < IN_SYNC_LAG_TICKS);
 /// caused by a fault or a queue, which must not stretch them further.
 pub const MAX_ROUND_TRIP_MS: u64 = 400;
 
+/// A write of a replicated state that has been in flight for this long is followed by the next one.
+pub const OVERLAP_MS: u64 = 25;
+
+/// Most such writes in flight. They span the longest round trip.
+pub const MAX_OVERLAP_COUNT: usize = (MAX_ROUND_TRIP_MS / OVERLAP_MS) as usize;
+
 /// Ticks between two heartbeats of a broker to each other broker: 100 ms.
 pub const HEARTBEAT_TICKS: u32 = 2;
 

@@ -24,6 +24,7 @@
 //! This module has no I/O, clock or lock. `Host` drives it with this loop:
 //!
 //! ```text
+//! when time has passed:     log.handle_time(now), at the latest at log.next_timer_ms()
 //! on a request:             log.submit(handler, reply)
 //! when its replica leads and has applied all that is decided:   log.handle_leading()
 //! whenever it may propose:  if let Some(proposal) = log.poll_proposal() { propose it }
@@ -35,16 +36,19 @@
 //! when it no longer leads:  log.handle_lost_leadership()
 //! ```
 //!
-//! One proposal is in flight at a time. Requests that arrive meanwhile wait, and are then handled
-//! in order, each seeing the records of the earlier ones, and proposed as one batch. Batches thus
-//! grow with the load. Responses that need no record are batched too: a replica may not know that
-//! it was superseded, so they are held until a quorum has confirmed its leadership after they were
-//! computed.
+//! Requests that arrive while a proposal is in flight wait for it, and are then handled in order,
+//! each seeing the records of the earlier ones, and proposed as one batch. Batches thus grow with
+//! the load. If the proposal takes long, as across regions, the next one overlaps it.
+//!
+//! Responses that need no record are batched too: a replica may not know that it was superseded, so
+//! they are held until a quorum has confirmed its leadership after they were computed.
 
 mod applied;
 pub mod batches;
 pub mod checkpoint;
+mod gathering;
 mod log;
+mod overlap;
 mod reads;
 mod service;
 mod snapshot;
@@ -53,7 +57,8 @@ mod tests;
 
 pub use applied::AppliedState;
 use bytes::Bytes;
-pub use log::{Decided, PROPOSAL_RECORDS, PROPOSAL_SIZE, StateLog, WAITING_REQUESTS};
+pub use gathering::{PROPOSAL_RECORDS, PROPOSAL_SIZE};
+pub use log::{Decided, StateLog, WAITING_REQUESTS};
 pub use reads::{Reads, Responses};
 use serde::{Deserialize, Serialize};
 pub use service::{Doubt, Now, Request, Service, Unserved};
@@ -89,6 +94,10 @@ pub trait StateMachine: Clone + Default + Send + 'static {
 
     /// A proposal stops gathering requests once it holds this many records.
     const PROPOSAL_RECORDS: usize = PROPOSAL_RECORDS;
+
+    /// Or this many bytes. If that is less than the default, the next proposal follows at once, so
+    /// a state that reads its batches again can keep them small.
+    const PROPOSAL_SIZE: usize = PROPOSAL_SIZE;
 
     /// Applies the record at `offset`; only compaction leaves gaps between offsets. A refused
     /// record leaves the state as it was.

@@ -7,11 +7,12 @@ use synod_wire::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
 use super::{EncodedRecord, Proposal, StateError};
 
 /// Largest decompressed size of a batch; they are never compressed.
-const BATCH_SIZE_LIMIT: usize = 64 << 20;
+pub const BATCH_SIZE_LIMIT: usize = 64 << 20;
 
 /// One batch of records, as the log stores it; `timestamp` decides nothing.
 pub fn encode(proposal: &Proposal, timestamp: i64) -> Result<Batch, StateError> {
-    let mut builder = BatchBuilder::new();
+    let mut builder =
+        BatchBuilder::with_capacity(proposal.records.iter().map(EncodedRecord::size).sum());
     for record in &proposal.records {
         let (key, value) = (record.key.as_deref(), record.value.as_deref());
         builder.append(&NewRecord { timestamp, key, value, ..NewRecord::default() })?;

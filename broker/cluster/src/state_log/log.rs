@@ -3,7 +3,9 @@
 use std::sync::mpsc;
 use std::{collections::VecDeque, fmt};
 
-use super::reads::{Reads, Reply, Responses};
+use super::gathering::{Handled, PROPOSAL_SIZE, Request, Waiting};
+use super::overlap::Overlap;
+use super::reads::{Reads, Responses};
 use super::snapshot::Snapshot;
 use super::{AppliedState, EncodedRecord, NotDone, Proposal, StateError, StateMachine};
 use crate::planted::{PlantedBug, is_planted};
@@ -11,45 +13,19 @@ use crate::planted::{PlantedBug, is_planted};
 /// Requests that may wait for their handler to run; further ones are refused as busy.
 pub const WAITING_REQUESTS: usize = 1024;
 
-/// The default of [`StateMachine::PROPOSAL_RECORDS`].
-pub const PROPOSAL_RECORDS: usize = 4096;
-
-/// A proposal stops gathering requests once its records hold this many bytes.
-pub const PROPOSAL_SIZE: usize = 512 << 10;
-
-/// A request whose handler has not run.
-trait Waiting<S: StateMachine>: Send {
-    fn handle(self: Box<Self>, state: &S) -> (Vec<S::Record>, Reply);
-    fn fail(self: Box<Self>, reason: NotDone);
-}
-
-struct Request<H, F> {
-    handler: H,
-    reply: F,
-}
-
-impl<S, H, F, R> Waiting<S> for Request<H, F>
-where
-    S: StateMachine,
-    H: FnOnce(&S) -> (Vec<S::Record>, R) + Send,
-    F: FnOnce(Result<R, NotDone>) + Send + 'static,
-    R: Send + 'static,
-{
-    fn handle(self: Box<Self>, state: &S) -> (Vec<S::Record>, Reply) {
-        let Self { handler, reply } = *self;
-        let (records, response) = handler(state);
-        (records, Box::new(move |outcome| reply(outcome.map(|()| response))))
-    }
-
-    fn fail(self: Box<Self>, reason: NotDone) {
-        (self.reply)(Err(reason));
-    }
-}
-
 struct InFlight {
     base_offset: u64,
     record_count: usize,
     parked: Responses,
+    /// Responses without records that were computed from its outcome. Its decision does not confirm
+    /// the leadership for them, since it was proposed before their requests arrived.
+    later_reads: Responses,
+}
+
+impl InFlight {
+    fn end(&self) -> u64 {
+        self.base_offset + self.record_count as u64
+    }
 }
 
 /// A batch that was applied.
@@ -74,7 +50,10 @@ pub struct StateLog<S: StateMachine> {
     applied: AppliedState<S>,
     leading: bool,
     waiting: VecDeque<Box<dyn Waiting<S>>>,
-    in_flight: Option<InFlight>,
+    in_flight: VecDeque<InFlight>,
+    /// The state with all proposals in flight applied. Without it, the next waits for them.
+    ahead: Option<S>,
+    overlap: Overlap,
     /// Requests that another thread handles: how many, and where their result arrives.
     handling: Option<(usize, mpsc::Receiver<Handled<S>>)>,
     /// The waiting requests were left to another thread.
@@ -94,7 +73,9 @@ impl<S: StateMachine> StateLog<S> {
             applied,
             leading: false,
             waiting: VecDeque::new(),
-            in_flight: None,
+            in_flight: VecDeque::new(),
+            ahead: None,
+            overlap: Overlap::default(),
             handling: None,
             is_deferred: false,
             reads: Reads::default(),
@@ -112,6 +93,8 @@ impl<S: StateMachine> StateLog<S> {
 
     /// The same, for its checkpoints: what it says must not change.
     pub fn state_mut(&mut self) -> &mut S {
+        // A copy would keep what a checkpoint is to free, for as long as proposals overlap.
+        self.ahead = None;
         &mut self.applied.state
     }
 
@@ -146,7 +129,8 @@ impl<S: StateMachine> StateLog<S> {
     #[must_use]
     pub fn has_capacity(&self) -> bool {
         let handling = self.handling.as_ref().map_or(0, |(count, _)| *count);
-        handling + self.waiting.len() + self.reads.fresh.0.len() < WAITING_REQUESTS
+        let later_reads: usize = self.in_flight.iter().map(|it| it.later_reads.0.len()).sum();
+        handling + self.waiting.len() + self.reads.fresh.0.len() + later_reads < WAITING_REQUESTS
     }
 
     /// Takes a request: `handler` makes its records and response from the state, `reply` is called
@@ -177,6 +161,19 @@ impl<S: StateMachine> StateLog<S> {
         }
     }
 
+    /// Sets the monotonic time. Without it, one proposal is in flight at a time.
+    pub fn handle_time(&mut self, now_ms: u64) {
+        self.overlap.handle_time(now_ms);
+        self.reads.overlap.handle_time(now_ms);
+    }
+
+    /// When requests stop waiting for what is in flight.
+    #[must_use]
+    pub fn next_timer_ms(&self) -> Option<u64> {
+        let waits = self.ahead.is_some() && !self.waiting.is_empty();
+        self.overlap.due_ms().filter(|_| waits).into_iter().chain(self.reads.next_timer_ms()).min()
+    }
+
     /// The answers that wait for a quorum.
     pub fn reads_mut(&mut self) -> &mut Reads {
         &mut self.reads
@@ -184,7 +181,7 @@ impl<S: StateMachine> StateLog<S> {
 
     /// This replica leads, all that it adopted is decided, and all that is decided was applied.
     pub fn handle_leading(&mut self) {
-        assert!(self.in_flight.is_none(), "a proposal is in flight before leadership began");
+        assert!(self.in_flight.is_empty(), "a proposal is in flight before leadership began");
         self.leading = true;
     }
 
@@ -194,8 +191,10 @@ impl<S: StateMachine> StateLog<S> {
         self.leading = false;
         self.handling = None;
         self.snapshot = None;
-        if let Some(in_flight) = self.in_flight.take() {
+        self.ahead = None;
+        for in_flight in self.in_flight.drain(..) {
             in_flight.parked.finish(Err(NotDone::Unknown));
+            in_flight.later_reads.finish(Err(NotDone::NotLeading));
         }
         self.reads.fail(NotDone::NotLeading);
         for request in self.waiting.drain(..) {
@@ -205,7 +204,9 @@ impl<S: StateMachine> StateLog<S> {
 
     /// The proposal just polled was refused as a whole and will never be decided.
     pub fn handle_refused(&mut self, reason: NotDone) {
-        if let Some(in_flight) = self.in_flight.take() {
+        self.ahead = None;
+        if let Some(in_flight) = self.in_flight.pop_back() {
+            assert!(in_flight.later_reads.0.is_empty(), "a refusal follows the poll at once");
             let is_done = is_planted(PlantedBug::RefusedTakenForDone);
             in_flight.parked.finish(if is_done { Ok(()) } else { Err(reason) });
         }
@@ -234,15 +235,13 @@ impl<S: StateMachine> StateLog<S> {
         self.useless_before
     }
 
-    /// The next batch to propose. None while one is in flight, or when nothing that waits needs
-    /// one. Requests without records, and nothing undecided before them, become reads.
+    /// The next batch to propose. None while requests wait for those in flight, or when none
+    /// needs one. Requests without records, and none before them in the batch, become reads.
     ///
     /// A handler whose records contradict the state has a bug: its request fails as refused, the
     /// bug is logged, and the other requests go on.
     pub fn poll_proposal(&mut self) -> Option<Proposal> {
-        if self.in_flight.is_some() {
-            return None;
-        }
+        let (_, base_offset) = self.base()?;
         // Requests and a snapshot take turns.
         let (records, parked) = if std::mem::take(&mut self.snapshot_had_turn) {
             self.gather().or_else(|| self.next_of_snapshot())
@@ -257,9 +256,20 @@ impl<S: StateMachine> StateLog<S> {
             }
             false => parked,
         };
-        let (base_offset, record_count) = (self.applied.end, records.len());
-        self.in_flight = Some(InFlight { base_offset, record_count, parked });
+        let later_reads = Responses::default();
+        let record_count = records.len();
+        self.in_flight.push_back(InFlight { base_offset, record_count, parked, later_reads });
         Some(Proposal { base_offset, records })
+    }
+
+    /// The state and the offset that the next proposal follows, unless it has to wait.
+    fn base(&self) -> Option<(&S, u64)> {
+        let Some(last) = self.in_flight.back() else {
+            return Some((&self.applied.state, self.applied.end));
+        };
+        // A snapshot restates what is decided, so nothing may be in flight before its turn.
+        let may_overlap = self.snapshot.is_none() && self.overlap.allows(self.in_flight.len());
+        self.ahead.as_ref().filter(|_| may_overlap).map(|ahead| (ahead, last.end()))
     }
 
     /// The snapshot's next records, if one is being written.
@@ -291,14 +301,16 @@ impl<S: StateMachine> StateLog<S> {
     /// While the state [is cold](StateMachine::is_cold): work for another thread that handles the
     /// waiting requests. [`StateLog::poll_proposal`] has the result afterwards.
     pub fn poll_handling(&mut self) -> Option<impl FnOnce() + Send + use<S>> {
-        let is_busy = self.in_flight.is_some() || self.handling.is_some();
+        let is_busy = !self.in_flight.is_empty() || self.handling.is_some();
         if is_busy || self.waiting.is_empty() || !self.is_deferred {
             return None;
         }
         let (applied, waiting) = (self.applied.clone(), std::mem::take(&mut self.waiting));
         let (sender, receiver) = mpsc::channel();
         self.handling = Some((waiting.len(), receiver));
-        Some(move || drop(sender.send(Handled::new(&applied, waiting))))
+        Some(move || {
+            drop(sender.send(Handled::new(&applied.state, applied.end, PROPOSAL_SIZE, waiting)))
+        })
     }
 
     /// Handles the requests that wait.
@@ -307,18 +319,27 @@ impl<S: StateMachine> StateLog<S> {
         let mut handled = match &self.handling {
             Some((_, receiver)) => receiver.try_recv().ok()?,
             None if self.waiting.is_empty() || self.is_deferred => return None,
-            None => Handled::new(&self.applied, std::mem::take(&mut self.waiting)),
+            None => {
+                let waiting = std::mem::take(&mut self.waiting);
+                let (base, base_offset) =
+                    self.base().unwrap_or_else(|| unreachable!("a proposal may be made"));
+                Handled::new(base, base_offset, S::PROPOSAL_SIZE, waiting)
+            }
         };
         self.handling = None;
         handled.rest.append(&mut self.waiting);
         self.waiting = std::mem::take(&mut handled.rest);
-        self.reads.fresh.0.append(&mut handled.reads);
+        let last = self.in_flight.back_mut();
+        last.map_or(&mut self.reads.fresh, |it| &mut it.later_reads).0.append(&mut handled.reads);
         let (records, parked) =
             (std::mem::take(&mut handled.records), std::mem::take(&mut handled.parked));
         if records.is_empty() {
             assert!(parked.0.is_empty(), "a response is parked behind no record");
             return None;
         }
+        // Another thread's copy may be older than the last use of `state_mut`.
+        self.ahead = handled.ahead.take().filter(|_| !self.is_deferred);
+        self.overlap.handle_sent(handled.is_split);
         Some((records, parked))
     }
 
@@ -337,13 +358,16 @@ impl<S: StateMachine> StateLog<S> {
         base_offset: u64,
         records: &[EncodedRecord],
     ) -> Result<Decided<S::Record>, StateError> {
-        if let Some(mine) = &self.in_flight
+        if let Some(mine) = self.in_flight.front()
             && (mine.base_offset, mine.record_count) != (base_offset, records.len())
         {
             return Err(format!(
                 "the decided batch at offset {base_offset} differs from the proposed one"
             )
             .into());
+        }
+        if self.in_flight.len() == 1 {
+            self.ahead = None;
         }
         // While there is a copy, each change copies a path through the state's maps.
         let before = S::CHECKPOINTING.is_none().then(|| self.applied.clone());
@@ -352,103 +376,12 @@ impl<S: StateMachine> StateLog<S> {
             before.into_iter().for_each(|before| self.applied = before);
             return Err(error);
         }
-        let responses = self.in_flight.take().map(|in_flight| in_flight.parked).unwrap_or_default();
+        let mut responses = Responses::default();
+        if let Some(mut mine) = self.in_flight.pop_front() {
+            self.reads.fresh.0.append(&mut mine.later_reads.0);
+            responses = mine.parked;
+        }
         Ok(Decided { records: seen, responses })
-    }
-}
-
-/// The result of handling requests. Dropping it fails them: the leadership has ended meanwhile.
-struct Handled<S: StateMachine> {
-    records: Vec<EncodedRecord>,
-    parked: Responses,
-    reads: Vec<Reply>,
-    /// The requests that did not fit into the proposal.
-    rest: VecDeque<Box<dyn Waiting<S>>>,
-}
-
-impl<S: StateMachine> Handled<S> {
-    fn new(applied: &AppliedState<S>, mut rest: VecDeque<Box<dyn Waiting<S>>>) -> Self {
-        let mut gathered = Gathered::new(applied);
-        while gathered.has_capacity()
-            && let Some(request) = rest.pop_front()
-        {
-            gathered.add(request);
-        }
-        let Gathered { encoded: records, parked, reads, .. } = gathered;
-        Handled { records, parked, reads, rest }
-    }
-}
-
-impl<S: StateMachine> Drop for Handled<S> {
-    fn drop(&mut self) {
-        let replies = self.reads.drain(..).chain(self.parked.0.drain(..));
-        replies.for_each(|reply| reply(Err(NotDone::NotLeading)));
-        self.rest.drain(..).for_each(|request| request.fail(NotDone::NotLeading));
-    }
-}
-
-/// A proposal in the making.
-struct Gathered<'a, S: StateMachine> {
-    live: &'a S,
-    live_end: u64,
-    /// The live state with `records` applied.
-    ahead: S,
-    records: Vec<S::Record>,
-    encoded: Vec<EncodedRecord>,
-    size: usize,
-    parked: Responses,
-    /// Replies that rest on nothing undecided.
-    reads: Vec<Reply>,
-}
-
-impl<'a, S: StateMachine> Gathered<'a, S> {
-    fn new(applied: &'a AppliedState<S>) -> Self {
-        Self {
-            live: &applied.state,
-            live_end: applied.end,
-            ahead: applied.state.clone(),
-            records: Vec::new(),
-            encoded: Vec::new(),
-            size: 0,
-            parked: Responses::default(),
-            reads: Vec::new(),
-        }
-    }
-
-    fn has_capacity(&self) -> bool {
-        self.records.len() < S::PROPOSAL_RECORDS && self.size < PROPOSAL_SIZE
-    }
-
-    fn add(&mut self, request: Box<dyn Waiting<S>>) {
-        let (records, reply) = request.handle(&self.ahead);
-        if records.is_empty() && self.records.is_empty() {
-            // All that the handler saw is decided.
-            return self.reads.push(reply);
-        }
-        let kept = self.records.len();
-        self.records.extend(records);
-        if let Err(error) = self.apply(kept) {
-            tracing::error!(
-                %error,
-                "internal error: a request produced a record that cannot be applied; rejecting the \
-                 request"
-            );
-            self.records.truncate(kept);
-            self.ahead = self.live.clone();
-            let again = self.apply(0);
-            assert!(again.is_ok(), "records that were applied once cannot be applied again");
-            return reply(Err(NotDone::Refused));
-        }
-        let encoded = self.records[kept..].iter().map(S::encode);
-        self.encoded.extend(encoded.inspect(|record| self.size += record.size()));
-        self.parked.0.push(reply);
-    }
-
-    /// Applies the gathered records from index `from` on.
-    fn apply(&mut self, from: usize) -> Result<(), StateError> {
-        let offsets = self.live_end + from as u64..;
-        let mut records = offsets.zip(&self.records[from..]);
-        records.try_for_each(|(offset, record)| self.ahead.apply(offset, record))
     }
 }
 
@@ -458,7 +391,7 @@ impl<S: StateMachine> fmt::Debug for StateLog<S> {
             .field("end", &self.applied.end)
             .field("leading", &self.leading)
             .field("waiting", &self.waiting.len())
-            .field("in_flight", &self.in_flight.as_ref().map(|it| it.record_count))
+            .field("in_flight", &self.in_flight.len())
             .finish_non_exhaustive()
     }
 }

@@ -1,9 +1,11 @@
 //! Holds responses until the records that they depend on are decided, and until this replica's
 //! leadership is confirmed.
 
+use std::collections::VecDeque;
 use std::fmt;
 
 use super::NotDone;
+use super::overlap::Overlap;
 
 pub(super) type Reply = Box<dyn FnOnce(Result<(), NotDone>) + Send>;
 
@@ -32,7 +34,7 @@ impl fmt::Debug for Responses {
 }
 
 /// Responses that rest on what is decided and need no record, until a quorum has confirmed that
-/// this replica still leads. One question is in flight at a time:
+/// this replica still leads. Those that arrive while a question is in flight share the next:
 ///
 /// ```text
 /// if reads.needs_confirmation():   ask a quorum, then reads.handle_asked(its number)
@@ -43,26 +45,27 @@ impl fmt::Debug for Responses {
 pub struct Reads {
     /// Made since a quorum was last asked.
     pub(super) fresh: Responses,
-    /// Made before it was asked, and by which number.
-    asked: Option<(u64, Responses)>,
+    /// The questions in flight by their numbers, each with the responses made before it.
+    asked: VecDeque<(u64, Responses)>,
+    pub(super) overlap: Overlap,
 }
 
 impl Reads {
     /// Whether a quorum is to be asked now.
     #[must_use]
     pub fn needs_confirmation(&self) -> bool {
-        self.asked.is_none() && !self.fresh.0.is_empty()
+        self.overlap.allows(self.asked.len()) && !self.fresh.0.is_empty()
     }
 
     /// A quorum is being asked from now on, by this number.
     pub fn handle_asked(&mut self, number: u64) {
-        assert!(self.asked.is_none(), "one question is in flight at a time");
-        self.asked = Some((number, std::mem::take(&mut self.fresh)));
+        self.overlap.handle_sent(false);
+        self.asked.push_back((number, std::mem::take(&mut self.fresh)));
     }
 
     /// A quorum has confirmed everything up to this number.
     pub fn handle_confirmed(&mut self, number: u64) {
-        if let Some((_, responses)) = self.asked.take_if(|(asked, _)| *asked <= number) {
+        while let Some((_, responses)) = self.asked.pop_front_if(|(asked, _)| *asked <= number) {
             responses.send();
         }
     }
@@ -82,17 +85,17 @@ impl Reads {
     }
 
     pub(super) fn fail(&mut self, reason: NotDone) {
-        let Reads { fresh, asked } = std::mem::take(self);
-        if let Some((_, responses)) = asked {
-            responses.finish(Err(reason));
-        }
-        fresh.finish(Err(reason));
+        self.asked.drain(..).for_each(|(_, responses)| responses.finish(Err(reason)));
+        std::mem::take(&mut self.fresh).finish(Err(reason));
+    }
+
+    pub(super) fn next_timer_ms(&self) -> Option<u64> {
+        self.overlap.due_ms().filter(|_| !self.asked.is_empty() && !self.fresh.0.is_empty())
     }
 }
 
 impl fmt::Debug for Reads {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let asked = self.asked.as_ref().map(|(number, _)| number);
-        f.debug_struct("Reads").field("asked", &asked).field("fresh", &self.fresh).finish()
+        f.debug_struct("Reads").field("asked", &self.asked).field("fresh", &self.fresh).finish()
     }
 }

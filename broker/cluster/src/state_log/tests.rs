@@ -1,13 +1,14 @@
 //! Transcripts and properties of the runtime, over a tiny key-value state machine.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, VecDeque},
     sync::{Arc, Mutex},
 };
 
 use proptest::prelude::*;
 
 use super::*;
+use crate::limits::{MAX_OVERLAP_COUNT, OVERLAP_MS};
 use synod_wire::batch::Retained;
 
 /// Keys to numbers; a record sets one. A number over 1,000 cannot be applied.
@@ -132,7 +133,7 @@ fn waiting_requests_are_batched_and_see_earlier_ones() {
         subject.add("a", by);
     }
     subject.read("a");
-    assert_eq!(subject.log.poll_proposal(), None, "one proposal is in flight at a time");
+    assert_eq!(subject.log.poll_proposal(), None, "they wait for the proposal in flight");
     subject.decide(&first);
     let second = subject.log.poll_proposal().unwrap();
     assert_eq!((second.base_offset, second.records.len()), (1, 3));
@@ -140,6 +141,86 @@ fn waiting_requests_are_batched_and_see_earlier_ones() {
     subject.decide(&second);
     assert_eq!(subject.answers(), ["a=2", "a=4", "a=7", "a=7"]);
     assert_eq!(subject.log.end(), 4);
+}
+
+#[test]
+fn slow_proposal_is_overlapped_by_requests_that_see_its_records() {
+    let mut subject = Subject::leading();
+    subject.add("a", 1);
+    let mut proposals = vec![subject.log.poll_proposal().unwrap()];
+    assert_eq!(subject.log.next_timer_ms(), None, "no request waits");
+    for count in 1..=MAX_OVERLAP_COUNT {
+        subject.add("a", 1);
+        let due_ms = count as u64 * OVERLAP_MS;
+        subject.log.handle_time(due_ms - 1);
+        assert_eq!(subject.log.poll_proposal(), None);
+        assert_eq!(subject.log.next_timer_ms(), Some(due_ms));
+        subject.log.handle_time(due_ms);
+        proposals.extend(subject.log.poll_proposal());
+        assert_eq!(subject.log.next_timer_ms(), None);
+    }
+    assert_eq!(proposals.len(), MAX_OVERLAP_COUNT);
+    for (proposal, sum) in proposals.iter().zip(1..) {
+        subject.decide(proposal);
+        assert_eq!(subject.answers(), [format!("a={sum}")]);
+    }
+    assert_eq!(subject.log.poll_proposal().unwrap().base_offset, MAX_OVERLAP_COUNT as u64);
+}
+
+#[test]
+fn read_of_an_undecided_proposal_needs_its_decision_and_then_a_confirmation() {
+    let mut subject = Subject::leading();
+    subject.add("a", 1);
+    let proposal = subject.log.poll_proposal().unwrap();
+    subject.read("a");
+    subject.log.handle_time(OVERLAP_MS);
+    assert_eq!(subject.log.poll_proposal(), None);
+    subject.log.reads_mut().confirm_now();
+    assert_eq!(subject.answers(), [""; 0]);
+    subject.decide(&proposal);
+    assert_eq!(subject.answers(), ["a=1"], "only the write");
+    subject.log.reads_mut().confirm_now();
+    assert_eq!(subject.answers(), ["a=1"]);
+}
+
+#[test]
+fn rejection_or_a_checkpoint_makes_requests_wait_for_the_proposals_in_flight() {
+    for is_rejected in [true, false] {
+        let mut subject = Subject::leading();
+        subject.add("a", 1);
+        let first = subject.log.poll_proposal().unwrap();
+        subject.log.handle_time(OVERLAP_MS);
+        if is_rejected {
+            subject.add("a", 10);
+            assert!(subject.log.poll_proposal().is_some());
+            subject.log.handle_refused(NotDone::DiskFull);
+            assert_eq!(subject.answers(), ["a:DiskFull"]);
+        } else {
+            subject.log.state_mut();
+        }
+        subject.add("a", 100);
+        subject.log.handle_time(2 * OVERLAP_MS);
+        assert_eq!((subject.log.poll_proposal(), subject.log.next_timer_ms()), (None, None));
+        subject.decide(&first);
+        let second = subject.log.poll_proposal().unwrap();
+        subject.decide(&second);
+        assert_eq!(subject.answers(), ["a=1", "a=101"]);
+    }
+}
+
+#[test]
+fn slow_confirmation_is_overlapped_by_the_next() {
+    let mut subject = Subject::leading();
+    for (number, key) in [(1, "a"), (2, "b"), (3, "c")] {
+        subject.read(key);
+        assert_eq!(subject.log.poll_proposal(), None);
+        assert_eq!(subject.log.next_timer_ms(), (number > 1).then_some(number * OVERLAP_MS));
+        subject.log.handle_time(number * OVERLAP_MS);
+        assert!(subject.log.reads_mut().needs_confirmation());
+        subject.log.reads_mut().handle_asked(number);
+    }
+    subject.log.reads_mut().handle_confirmed(2);
+    assert_eq!(subject.answers(), ["a=0", "b=0"]);
 }
 
 #[test]
@@ -175,7 +256,7 @@ fn confirmation_covers_only_responses_computed_before_it_was_requested() {
     assert!(subject.log.reads_mut().needs_confirmation());
     subject.log.reads_mut().handle_asked(7);
     read(&mut subject, "c");
-    assert!(!subject.log.reads_mut().needs_confirmation(), "one question at a time");
+    assert!(!subject.log.reads_mut().needs_confirmation(), "it waits for the question in flight");
     subject.log.reads_mut().handle_confirmed(6);
     assert_eq!(subject.answers(), [""; 0]);
     subject.log.reads_mut().handle_confirmed(7);
@@ -390,12 +471,14 @@ fn rejected_or_interrupted_snapshot_has_no_effect() {
 enum Step {
     Add(&'static str, u64),
     Read(&'static str),
-    Poll,
+    Poll {
+        is_refused: bool,
+    },
     Decide,
-    Refuse,
+    Wait,
     Confirm,
     Snapshot,
-    /// Lose leadership; what is in flight is decided by the next leader or never.
+    /// Lose leadership; the next leader decides the oldest proposal in flight, or none.
     Lose {
         survives: bool,
     },
@@ -407,9 +490,9 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
         4 => (key.clone(), 0..300u64).prop_map(|(key, by)| Step::Add(key, by)),
         1 => key.prop_map(Step::Read),
-        4 => Just(Step::Poll),
+        5 => prop::bool::weighted(0.2).prop_map(|is_refused| Step::Poll { is_refused }),
         4 => Just(Step::Decide),
-        1 => Just(Step::Refuse),
+        3 => Just(Step::Wait),
         2 => Just(Step::Confirm),
         1 => Just(Step::Snapshot),
         1 => any::<bool>().prop_map(|survives| Step::Lose { survives }),
@@ -423,35 +506,38 @@ proptest! {
     fn live_state_equals_replay_and_each_request_is_answered_once(steps in steps()) {
         let mut subject = Subject::leading();
         let mut decided: Vec<EncodedRecord> = Vec::new();
-        let mut proposed: Option<Proposal> = None;
+        let mut proposed = VecDeque::<Proposal>::new();
+        let mut now_ms = 0;
         let (mut submitted, mut answered) = (0, 0);
         for step in steps {
             match step {
                 Step::Add(key, by) => { subject.add(key, by); submitted += 1; }
                 Step::Read(key) => { subject.read(key); submitted += 1; }
-                Step::Poll => {
-                    if let Some(proposal) = subject.log.poll_proposal() {
-                        prop_assert!(proposed.is_none());
-                        prop_assert!(!proposal.records.is_empty());
-                        prop_assert_eq!(proposal.base_offset, decided.len() as u64);
-                        proposed = Some(proposal);
+                Step::Poll { is_refused } => if let Some(proposal) = subject.log.poll_proposal() {
+                    let undecided: usize = proposed.iter().map(|it| it.records.len()).sum();
+                    prop_assert!(!proposal.records.is_empty());
+                    prop_assert_eq!(proposal.base_offset, (decided.len() + undecided) as u64);
+                    match is_refused {
+                        true => subject.log.handle_refused(NotDone::Refused),
+                        false => proposed.push_back(proposal),
                     }
-                }
-                Step::Decide => if let Some(proposal) = proposed.take() {
+                },
+                Step::Decide => if let Some(proposal) = proposed.pop_front() {
                     subject.decide(&proposal);
                     decided.extend(proposal.records);
                 },
-                Step::Refuse => { subject.log.handle_refused(NotDone::Refused); proposed = None; }
+                Step::Wait => { now_ms += OVERLAP_MS; subject.log.handle_time(now_ms); }
                 Step::Lose { survives } => {
                     subject.log.handle_lost_leadership();
-                    if let Some(proposal) = proposed.take().filter(|_| survives) {
+                    if let Some(proposal) = proposed.pop_front().filter(|_| survives) {
                         subject.decide(&proposal);
                         decided.extend(proposal.records);
                     }
+                    proposed.clear();
                 }
                 Step::Confirm => subject.log.reads_mut().confirm_now(),
                 Step::Snapshot => subject.log.write_snapshot(),
-                Step::Lead => if proposed.is_none() { subject.log.handle_leading(); },
+                Step::Lead => if proposed.is_empty() { subject.log.handle_leading(); },
             }
             answered += subject.answers().len();
             let mut replay = StateLog::new(AppliedState::<Map>::default());

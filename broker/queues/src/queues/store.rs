@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
+use synod_cluster::limits::{MAX_OVERLAP_COUNT, OVERLAP_MS};
 use synod_cluster::reply::Reply;
 use synod_groups::groups::partition_state::{
     Demand, PartitionState, ReadState, StateCounts, StateKey, StateRead, TakePermits, WritePages,
@@ -34,12 +35,6 @@ const CHECK_INTERVAL_MS: u64 = 10_000;
 /// The delay before a repeated call grows by this much with each failure, up to the maximum.
 const RETRY_STEP_MS: u64 = 10;
 const RETRY_MAX_MS: u64 = 2000;
-
-/// A write that has been in flight for this long is followed by the next one.
-pub(super) const OVERLAP_MS: u64 = 25;
-
-/// Most writes in flight. They span the longest round trip that brokers allow for.
-pub(super) const MAX_WRITES: usize = 16;
 
 /// The next write repeats the pages of an unconfirmed one, so it waits if there are more than this.
 const MAX_REPEATED_PAGES: usize = 8;
@@ -171,7 +166,7 @@ impl Store {
         match state {
             Some((records, counts)) if self.is_calling() => {
                 records.is_dirty |= must_read;
-                match self.overlap_ms.filter(|_| self.in_flight_count < MAX_WRITES) {
+                match self.overlap_ms.filter(|_| self.in_flight_count < MAX_OVERLAP_COUNT) {
                     _ if !records.is_dirty => {}
                     Some(due_ms) if now_ms >= due_ms => self.write(records, counts, settings, step),
                     Some(due_ms) => return step.wake_at(due_ms),

@@ -94,6 +94,7 @@ impl<S: TopicService> Hosted for Host<S> {
         now: Now,
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
+        self.service.log_mut().handle_time(now.mono_ms);
         // A log that cannot be read, or makes no sense, does not end the broker.
         self.follow(partition, now).map_err(|error| match error {
             PartitionError::Log(error) => PartitionError::State(error.into()),
@@ -153,7 +154,8 @@ impl<S: TopicService> Hosted for Host<S> {
     }
 
     fn next_timer_ms(&self) -> Option<u64> {
-        self.service.next_timer_ms().filter(|_| self.is_leading())
+        let timers = [self.service.next_timer_ms(), self.service.log().next_timer_ms()];
+        timers.into_iter().flatten().min().filter(|_| self.is_leading())
     }
 
     fn stop(self: Box<Self>, reason: Unserved) {

@@ -6,8 +6,8 @@ use synod_groups::groups::partition_state::StateError;
 use super::world::{KEY, LOCK_MS, Waiting, World, acks, exactly};
 use crate::queues::AckKind::{Accept, Release};
 use crate::queues::records::Records;
-use crate::queues::store::{MAX_WRITES, OVERLAP_MS};
 use crate::queues::{Action, QueueError};
+use synod_cluster::limits::{MAX_OVERLAP_COUNT, OVERLAP_MS};
 
 #[test]
 fn start_follows_auto_offset_reset_and_is_durable_before_the_first_delivery() {
@@ -75,7 +75,7 @@ fn silent_coordinator_gets_a_limited_number_of_writes() {
         world.begin_acks("a", acks(&[offset], Accept));
         world.pass(OVERLAP_MS);
     }
-    assert_eq!(world.commands.len(), MAX_WRITES);
+    assert_eq!(world.commands.len(), MAX_OVERLAP_COUNT);
 }
 
 #[test]

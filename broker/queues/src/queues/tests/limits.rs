@@ -8,7 +8,7 @@ use super::world::{LOCK_MS, RETRY_MS, World, acks, exactly};
 use crate::queues::AckKind::Accept;
 use crate::queues::Action;
 use crate::queues::context::{Command, Event};
-use crate::queues::store::OVERLAP_MS;
+use synod_cluster::limits::OVERLAP_MS;
 
 const NONE: [u64; 0] = [];
 

@@ -13,8 +13,8 @@ use super::world::{LOCK_MS, Waiting, World, acks, dead_letters, exactly, offsets
 use crate::queues::AckKind::{self, Accept, Reject, Release, Renew};
 use crate::queues::context::Event;
 use crate::queues::records::Records;
-use crate::queues::store::OVERLAP_MS;
 use crate::queues::{FetchLimits, Fetched, PAGE_SIZE, QueueError};
+use synod_cluster::limits::OVERLAP_MS;
 
 const MEMBERS: [&str; 3] = ["x", "y", "z"];
 const MAX_LOCKS: usize = 12;

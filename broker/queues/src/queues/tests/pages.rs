@@ -7,8 +7,8 @@ use synod_wire::jobs::Outcome;
 use super::world::{KEY, World, exactly};
 use crate::queues::context::{Command, Event};
 use crate::queues::records::Records;
-use crate::queues::store::OVERLAP_MS;
 use crate::queues::{Action, Change, Description, QueueError, Summary};
+use synod_cluster::limits::OVERLAP_MS;
 
 const HOUR_MS: u64 = 3_600_000;
 
