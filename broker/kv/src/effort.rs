@@ -1,14 +1,15 @@
 //! A request's remaining budget for scanning and responding, and the values it reads from the log.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use bytes::Bytes;
-use synod_cluster::state_log::batches::{Run, runs};
-use synod_cluster::state_log::{EncodedRecord, PROPOSAL_SIZE, StateError};
+use synod_cluster::state_log::batches::BATCH_SIZE_LIMIT;
+use synod_cluster::state_log::{EncodedRecord, StateError, StateMachine};
 use synod_etcd::Error;
 use synod_etcd::messages::KeyValue;
-use synod_log::waiting;
-use synod_wire::batch::Batches;
+use synod_log::{LogView, waiting};
+use synod_wire::batch::{Batches, RecordIter};
 
 use super::Store;
 use super::limits::{ANSWER_SIZE, BRIEF_READ_KEYS, NUMBERS_SIZE, SEEK_KEYS};
@@ -28,7 +29,7 @@ pub(super) struct Effort {
     answer_size: usize,
     /// Whether it may wait for the device to read a value.
     may_wait: bool,
-    batches: VecDeque<Vec<Run>>,
+    batches: VecDeque<OpenBatch>,
 }
 
 impl Effort {
@@ -72,11 +73,12 @@ impl Effort {
         if let Some(value) = &version.value {
             return Ok(value.clone());
         }
-        if self.record(version.offset).is_none() {
+        if !self.batches.iter().any(|it| it.offsets.contains(&version.offset)) {
             self.read_batch(store, version)?;
         }
         // A long read may find that compaction has removed what its snapshot still has.
-        match self.record(version.offset).map(Record::decode) {
+        let batch = self.batches.iter_mut().find(|it| it.offsets.contains(&version.offset));
+        match batch.and_then(|it| it.record(version.offset)).as_ref().map(Record::decode) {
             Some(Ok(Record::Version(place, Some(it)))) if place == version.place => {
                 Ok(it.value.clone())
             }
@@ -84,15 +86,10 @@ impl Effort {
         }
     }
 
-    fn record(&self, offset: u64) -> Option<&EncodedRecord> {
-        let mut runs = self.batches.iter().flatten();
-        runs.find_map(|run| run.records.get(offset.checked_sub(run.base)? as usize))
-    }
-
     /// Corruption that this meets is repaired from peers, as for any reader of the log.
     fn read_batch(&mut self, store: &Store, version: &Version) -> Result<(), Error> {
         let log = store.log.as_ref().ok_or(Error::UNREADABLE)?;
-        let (offset, size) = (version.offset, PROPOSAL_SIZE + version.value_size);
+        let (offset, size) = (version.offset, Store::PROPOSAL_SIZE + version.value_size);
         if !log.is_resident(offset, size) {
             if !self.may_wait {
                 return Err(Error::TOO_MANY_KEYS);
@@ -102,18 +99,46 @@ impl Effort {
             store.tree.note_cache_miss();
             log.load(offset, size);
         }
-        let read = || -> Result<_, StateError> {
-            let bytes = log.read(offset, 0, true, log.end())?.batches.pop().unwrap_or_default();
-            Ok((
-                bytes.len(),
-                runs(&Batches::new(bytes).next().ok_or("the log has no batch at this offset")??)?,
-            ))
-        };
-        let (size, runs) = read().or(Err(Error::UNREADABLE))?;
-        let count: usize = runs.iter().map(|run| run.records.len()).sum();
+        let batch = OpenBatch::read(log, offset).or(Err(Error::UNREADABLE))?;
+        let (size, count) = (batch.rest.data().len(), batch.rest.remaining());
         self.batches.truncate(KEPT_BATCHES - 1);
-        self.batches.push_front(runs);
+        self.batches.push_front(batch);
         self.spend(SEEK_KEYS + size / LIKE_A_KEY.0 + count / LIKE_A_KEY.1)
+    }
+}
+
+/// A verified batch, whose records are parsed only as far as they are needed.
+#[derive(Debug)]
+struct OpenBatch {
+    offsets: Range<u64>,
+    /// The offsets of the records before `rest`, and where their keys and values lie in its data.
+    parsed: Vec<(u64, [Option<Range<usize>>; 2])>,
+    rest: RecordIter,
+}
+
+impl OpenBatch {
+    fn read(log: &LogView, offset: u64) -> Result<OpenBatch, StateError> {
+        let mut slice = log.read(offset, 0, true, log.end())?;
+        let bytes = slice.batches.pop().unwrap_or_default();
+        let batch = Batches::new(bytes).next().ok_or("the log has no batch at this offset")??;
+        let rest = batch.records(BATCH_SIZE_LIMIT)?;
+        Ok(OpenBatch { offsets: slice.first_offset..slice.next_offset, parsed: Vec::new(), rest })
+    }
+
+    fn record(&mut self, offset: u64) -> Option<EncodedRecord> {
+        let start = self.rest.data().as_ptr().addr();
+        let range = |part: &[u8]| {
+            let from = part.as_ptr().addr() - start;
+            from..from + part.len()
+        };
+        while self.parsed.last().is_none_or(|(last, _)| *last < offset) {
+            let record = self.rest.next_ref()?.ok()?;
+            let parts = [record.key, record.value].map(|it| it.map(range));
+            self.parsed.push((record.offset.cast_unsigned(), parts));
+        }
+        let index = self.parsed.binary_search_by_key(&offset, |it| it.0).ok()?;
+        let [key, value] = self.parsed[index].1.clone().map(|it| Some(self.rest.data().slice(it?)));
+        Some(EncodedRecord { key, value })
     }
 }
 

@@ -11,9 +11,10 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 use rpds::RedBlackTreeMapSync;
+use synod_cluster::limits::MAX_OVERLAP_COUNT;
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_cluster::state_log::checkpoint::Checkpointing;
-use synod_cluster::state_log::{EncodedRecord, StateError, StateMachine};
+use synod_cluster::state_log::{EncodedRecord, PROPOSAL_SIZE, StateError, StateMachine};
 use synod_etcd::messages::{Header, KeyValue, Quota};
 use synod_etcd::protobuf::Message;
 use synod_etcd::{Error, KeyRange};
@@ -281,6 +282,9 @@ impl StateMachine for Store {
     type Record = Record;
 
     const CHECKPOINTING: Option<Checkpointing<Store>> = Some(CHECKPOINTING);
+
+    /// To read a value, the leader verifies its whole batch.
+    const PROPOSAL_SIZE: usize = PROPOSAL_SIZE / MAX_OVERLAP_COUNT;
 
     fn is_cold(&self) -> bool {
         self.tree.is_cold()

@@ -1,5 +1,6 @@
 //! Test harness: the KV service on a single-replica log. Tests control time and decisions.
 
+mod batches;
 mod checkpoints;
 mod leases;
 mod pages;
