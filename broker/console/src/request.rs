@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::str::FromStr;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use hyper::http::request::Parts;
@@ -10,6 +11,7 @@ use hyper::http::uri::Authority;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use synod_cli::{CommandError, CommandLine, CommandOutput, Effect};
 use synod_client::admin::Admin;
+use synod_client::cluster::Topic;
 use synod_client::{ClientConfig, Cluster};
 
 use crate::app::App;
@@ -203,6 +205,12 @@ impl Request {
     /// The connections that the user's requests share.
     pub(crate) async fn cluster(&self) -> Result<Cluster, Problem> {
         Ok(self.client()?.cluster().await?)
+    }
+
+    /// The cached metadata of a topic, unless it is outdated. That does not show that the user may
+    /// still describe the topic, so the caller must go on to read or write it.
+    pub(crate) fn cached_topic(&self, cluster: &Cluster, name: &str) -> Option<Arc<Topic>> {
+        cluster.metadata().topic(name).filter(|it| (self.settings().is_current.0)(it)).cloned()
     }
 
     pub(crate) async fn admin(&self) -> Result<Admin, Problem> {

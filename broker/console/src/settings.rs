@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use synod_client::ClientConfig;
+use synod_client::cluster::Topic;
 use synod_client::security::Mechanism;
 use synod_client::wire::jobs::JobsOf;
 
@@ -38,12 +39,16 @@ pub struct Settings {
     pub tokens: Option<Tokens>,
     pub(crate) is_cut_off: Hook<Arc<dyn Fn() -> bool + Send + Sync>>,
     pub(crate) sign_caller: Hook<SignCaller>,
+    pub(crate) is_current: Hook<IsCurrent>,
     /// The broker's own way to its queues. On a Kafka connection, a long poll would block others.
     pub(crate) jobs: Option<Hook<JobsOf>>,
 }
 
 /// Signs a caller's address, so that the brokers authorize that instead of the console's.
 type SignCaller = Arc<dyn Fn(IpAddr) -> Option<String> + Send + Sync>;
+
+/// Whether a topic has this id and these partitions and leaders in the broker's own metadata.
+type IsCurrent = Arc<dyn Fn(&Topic) -> bool + Send + Sync>;
 
 /// A function of the broker.
 #[derive(Clone)]
@@ -85,6 +90,7 @@ impl Settings {
             anonymous_clients: None,
             proxies: Vec::new(),
             sign_caller: Hook(Arc::new(|_| None)),
+            is_current: Hook(Arc::new(|_| false)),
             read_only: false,
             hosts: Vec::new(),
             registry_url: None,
@@ -104,6 +110,11 @@ impl Settings {
     /// Lets slow pages fail early while the broker reaches no majority.
     pub fn with_majority_check(self, is_cut_off: Arc<dyn Fn() -> bool + Send + Sync>) -> Self {
         Self { is_cut_off: Hook(is_cut_off), ..self }
+    }
+
+    /// Saves a Metadata request for each read and write of records.
+    pub fn with_topic_check(self, is_current: IsCurrent) -> Self {
+        Self { is_current: Hook(is_current), ..self }
     }
 
     /// Makes ACLs with a host apply to the caller's address.

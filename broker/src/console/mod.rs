@@ -10,8 +10,10 @@ use std::time::Duration;
 use http_body_util::BodyExt;
 use synod_cli::records::Registry;
 use synod_client::ClientConfig;
+use synod_client::cluster::Topic;
 use synod_client::security::Mechanism;
 use synod_cluster::config::{ClientAuth, Config, ListenerConfig};
+use synod_cluster::metadata::MetadataImage;
 use synod_console::{Console, PasswordVersions, Settings};
 use synod_server::gateway::Service;
 use synod_server::http;
@@ -38,6 +40,10 @@ pub(crate) fn make(
         let image = image.clone();
         Arc::new(move |address| synod_server::sign_caller(image().security(), address))
     };
+    let is_current = {
+        let image = image.clone();
+        Arc::new(move |topic: &Topic| is_current(&image(), topic))
+    };
     settings.password_versions = PasswordVersions::new(move |user| {
         let mut hasher = DefaultHasher::new();
         if let Some(credentials) = image().security().users.get(user) {
@@ -45,12 +51,21 @@ pub(crate) fn make(
         }
         hasher.finish()
     });
-    let settings = settings.with_jobs(jobs).with_signed_callers(sign_caller);
+    let settings =
+        settings.with_jobs(jobs).with_signed_callers(sign_caller).with_topic_check(is_current);
     let console = Console::new(settings.with_majority_check(is_cut_off));
     Ok(Box::new(move |request, peer| {
         let console = console.clone();
         Box::pin(async move { console.respond(request, peer).await.map(BodyExt::boxed_unsync) })
     }))
+}
+
+fn is_current(image: &MetadataImage, cached: &Topic) -> bool {
+    image.topic(&cached.name).is_some_and(|topic| {
+        let leaders =
+            topic.partitions.iter().map(|it| image.is_live(it.leader).then(|| it.leader.as_wire()));
+        topic.id.bytes() == cached.id.0 && leaders.eq(cached.partitions.iter().map(|it| it.leader))
+    })
 }
 
 /// The SQS API. It accepts any key only where the console needs no login, and would need none on

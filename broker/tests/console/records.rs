@@ -64,6 +64,28 @@ fn records_are_produced_read_searched_and_tailed_over_http() {
     open_transactions_are_hidden(&http, &broker);
 }
 
+#[test]
+fn reads_and_writes_notice_added_partitions_and_a_topic_that_was_created_again() {
+    let broker = Broker::start_with(&ARGS);
+    let http = Http::new(broker.http());
+    let write = |numbers: std::ops::Range<usize>| {
+        let lines = numbers.map(|it| json!({"key": format!("k{it}"), "value": ""}));
+        let receipts = produce(&http, "orders", lines).body;
+        receipts.lines().filter_map(|it| json(it)["partition"].as_u64()).max()
+    };
+    synod(&broker, &["topic", "create", "orders", "--partitions=1"]);
+    assert_eq!((write(0..10), write(10..20)), (Some(0), Some(0)));
+    synod(&broker, &["topic", "add-partitions", "orders", "--to", "2"]);
+    assert_eq!(write(20..40), Some(1));
+    assert_eq!(numbers(&http.get(RECORDS)), Vec::from_iter(0..40));
+
+    synod(&broker, &["topic", "delete", "orders", "--yes"]);
+    assert_eq!(http.get(RECORDS).status, 404);
+    synod(&broker, &["topic", "create", "orders", "--partitions=2"]);
+    assert_eq!(write(40..60), Some(1));
+    assert_eq!(numbers(&http.get(RECORDS)), Vec::from_iter(40..60));
+}
+
 fn filters_select_records(api: &Api) {
     let time = |number| format!("@{}", FIRST_SECOND + number);
     for (query, expected) in [

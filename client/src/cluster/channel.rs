@@ -51,7 +51,9 @@ impl Channel {
 
 impl Drop for Own {
     fn drop(&mut self) {
-        self.cluster.state().slots.retain(|(_, channel), _| *channel != self.number);
+        if self.number != SHARED {
+            self.cluster.state().slots.retain(|(_, channel), _| *channel != self.number);
+        }
     }
 }
 
@@ -60,6 +62,11 @@ impl Cluster {
     pub(crate) fn channel(&self) -> Channel {
         let number = self.inner.next_channel.fetch_add(1, Ordering::Relaxed);
         Channel { own: Arc::new(Own { cluster: self.clone(), number }) }
+    }
+
+    /// The connections of [`Cluster::broker`], for requests that do not wait.
+    pub(crate) fn shared_channel(&self) -> Channel {
+        Channel { own: Arc::new(Own { cluster: self.clone(), number: SHARED }) }
     }
 
     /// Returns the connection to the broker with this id, and opens it if necessary. All callers

@@ -45,6 +45,7 @@ pub struct ConsumerConfig {
     pub(super) retry_timeout: Option<Duration>,
     pub(super) group: Option<GroupConfig>,
     pub(super) rack: String,
+    pub(super) is_brief: bool,
 }
 
 impl Default for ConsumerConfig {
@@ -62,6 +63,7 @@ impl Default for ConsumerConfig {
             retry_timeout: None,
             group: None,
             rack: String::new(),
+            is_brief: false,
         }
     }
 }
@@ -124,6 +126,14 @@ impl ConsumerConfig {
     pub fn max_poll_records(mut self, count: usize) -> Self {
         self.max_poll_records = count;
         self
+    }
+
+    /// For a consumer that is dropped after a few records. It uses the cluster's shared
+    /// connections, opens no fetch session, fetches nothing ahead, and its fetches do not wait for
+    /// new records.
+    pub fn brief(mut self) -> Self {
+        self.is_brief = true;
+        self.max_fetch_wait(Duration::ZERO).max_buffered_size(1)
     }
 
     /// How long a partition, or the group's coordinator, is retried before a poll returns the

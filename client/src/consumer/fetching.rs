@@ -218,7 +218,10 @@ impl Consumer {
     }
 
     fn start_fetch(&mut self, leader: i32, asked: Vec<Asked>, now: Instant) {
-        let increment = self.sessions.entry(leader).or_default().next(&asked);
+        let increment = match self.config.is_brief {
+            true => Increment::without_session(&asked),
+            false => self.sessions.entry(leader).or_default().next(&asked),
+        };
         let request = fetch::request(&self.config, &increment);
         let client = self.cluster.config();
         // The broker may hold the request for `max_fetch_wait`.

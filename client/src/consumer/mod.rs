@@ -191,7 +191,7 @@ impl Consumer {
             membership: None,
             commits: Commits::default(),
             refresh_backoff: cluster.backoff(),
-            channel: cluster.channel(),
+            channel: if config.is_brief { cluster.shared_channel() } else { cluster.channel() },
             cluster,
             config,
             partitions: BTreeMap::new(),

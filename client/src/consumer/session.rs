@@ -38,6 +38,17 @@ pub(super) struct Increment {
     pub(super) forgotten: Vec<TopicPartition>,
 }
 
+impl Increment {
+    pub(super) fn without_session(asked: &[Asked]) -> Increment {
+        Increment {
+            session_id: 0,
+            session_epoch: ENDING,
+            changed: asked.to_vec(),
+            forgotten: Vec::new(),
+        }
+    }
+}
+
 impl Session {
     /// Computes the changes that make the session contain exactly the partitions in `asked`.
     pub(super) fn next(&mut self, asked: &[Asked]) -> Increment {

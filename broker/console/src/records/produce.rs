@@ -45,7 +45,9 @@ pub(crate) async fn produce(
     }
     let cluster = request.cluster().await?;
     let producer = request.client()?.producer(cluster.clone())?;
-    find_or_create(&cluster, topic).await?;
+    if request.cached_topic(&cluster, topic).is_none() {
+        find_or_create(&cluster, topic).await?;
+    }
     let check = ImportCheck::new(cluster.clone(), topic.into());
     for (line, record) in &records {
         if let Some(reason) = check.rejection(record).await? {

@@ -80,7 +80,10 @@ impl Query {
         let admin = request.admin().await?;
         let registry = registry(request, &admin, decoders.contains(&Decoder::Schema))?;
         let decoding = Decoding::new(registry, decoders).map_err(Problem::bad_request)?;
-        let topic = admin.topic(topic).await?;
+        let topic = match request.cached_topic(admin.cluster(), topic) {
+            Some(topic) => topic,
+            None => admin.topic(topic).await?,
+        };
         let partitions = partitions(request, &topic)?;
         let cluster = admin.cluster().clone();
         Ok(Self {

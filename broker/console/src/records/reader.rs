@@ -23,7 +23,7 @@ impl Reader {
     pub(crate) async fn open(query: Query, limits: Limits, count: u64) -> Result<Self, Problem> {
         let ranges = query.remaining().await?;
         let cursor = Cursor::at_starts(&ranges);
-        let mut scan = Scan::new(query, limits)?;
+        let mut scan = Scan::for_count(query, limits, count)?;
         scan.assign(ranges).await?;
         Ok(Self { scan, matches: Vec::new().into_iter(), count, cursor, decodes: true })
     }

@@ -16,6 +16,10 @@ use crate::response::Problem;
 /// Bytes that are fetched ahead. The console runs inside the broker, so this is kept small.
 const BUFFER_SIZE: usize = 4 << 20;
 
+/// A read of at most so many records fetches only what it is likely to need, at this size each.
+const BRIEF_COUNT: u64 = 1000;
+const USUAL_RECORD_SIZE: usize = 4 << 10;
+
 /// Largest batch after decompression.
 const MAX_BATCH_SIZE: usize = 32 << 20;
 
@@ -56,8 +60,13 @@ pub(crate) struct Scan {
 
 impl Scan {
     pub(crate) fn new(query: Query, limits: Limits) -> Result<Self, Problem> {
+        Self::for_count(query, limits, u64::MAX)
+    }
+
+    /// For a caller that stops after `count` matches.
+    pub(crate) fn for_count(query: Query, limits: Limits, count: u64) -> Result<Self, Problem> {
         let share = (BUFFER_SIZE / query.partitions.len().max(1)).clamp(64 << 10, 1 << 20);
-        let config = ConsumerConfig::default()
+        let mut config = ConsumerConfig::default()
             .isolation(query.isolation)
             .max_fetch_size(BUFFER_SIZE as i32)
             .max_partition_fetch_size(share as i32)
@@ -66,6 +75,14 @@ impl Scan {
             // A fetch that waits at the end of a partition would delay the next assignment.
             .max_fetch_wait(Duration::from_millis(if query.follow { 500 } else { 0 }))
             .retry_timeout(Some(Duration::from_secs(if query.follow { 30 } else { 5 })));
+        if query.filter.is_empty() && !query.follow && (1..=BRIEF_COUNT).contains(&count) {
+            let size = (count as usize * USUAL_RECORD_SIZE).min(BUFFER_SIZE);
+            config = config
+                .brief()
+                .max_poll_records(count as usize)
+                .max_partition_fetch_size(size.min(share) as i32)
+                .max_fetch_size(size as i32);
+        }
         Ok(Self {
             consumer: Consumer::new(query.cluster.clone(), config)?,
             query,
