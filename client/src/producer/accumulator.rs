@@ -21,7 +21,7 @@ pub(super) struct Accumulator {
     /// Whether the batches are transactional.
     is_transactional: bool,
     backoff: Backoff,
-    topics: HashMap<Arc<str>, BTreeMap<i32, PartitionQueue>>,
+    topics: BTreeMap<Arc<str>, BTreeMap<i32, PartitionQueue>>,
     /// Partitions that are not idle.
     active: BTreeSet<Key>,
     /// Completions with pending records, keyed by pointer address. A flush waits for these.
@@ -48,7 +48,7 @@ impl Accumulator {
             batch_size,
             is_transactional,
             backoff,
-            topics: HashMap::new(),
+            topics: BTreeMap::new(),
             active: BTreeSet::new(),
             unsettled: HashMap::new(),
             failure: None,
@@ -66,10 +66,12 @@ impl Accumulator {
         partition: i32,
         record: &NewRecord<'_>,
         held: usize,
-        now: Instant,
     ) -> Result<(Delivery, bool), BatchError> {
         let Self { topics, backoff, unsettled, is_transactional, .. } = self;
-        let partitions = topics.entry(topic.clone()).or_default();
+        let partitions = match topics.get_mut(topic) {
+            Some(partitions) => partitions,
+            None => topics.entry(topic.clone()).or_default(),
+        };
         let queue = partitions
             .entry(partition)
             .or_insert_with(|| PartitionQueue::new(*is_transactional, backoff.clone()));
@@ -78,7 +80,7 @@ impl Accumulator {
             unsettled.insert(Arc::as_ptr(&completion) as usize, completion.clone());
             completion
         };
-        let (delivery, news) = queue.append(record, held, self.batch_size, now, make)?;
+        let (delivery, news) = queue.append(record, held, self.batch_size, Instant::now, make)?;
         if news {
             self.active.insert((topic.clone(), partition));
         }

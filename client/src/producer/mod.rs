@@ -276,7 +276,7 @@ impl Producer {
         let appended = if accumulator.is_closed {
             Err(accumulator.failure.clone().unwrap_or(Error::Closed))
         } else {
-            accumulator.append(&topic, partition, &new, size, Instant::now()).map_err(|source| {
+            accumulator.append(&topic, partition, &new, size).map_err(|source| {
                 let context = format!("{topic}-{partition}").into();
                 Error::Corrupt { context, source }
             })

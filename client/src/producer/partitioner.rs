@@ -1,6 +1,6 @@
 //! Partitioning of records without an explicit partition.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub use synod_wire::partition_for_key;
@@ -13,7 +13,7 @@ use crate::cluster::Topic;
 #[derive(Debug)]
 pub(super) struct Sticky {
     switch_after: usize,
-    topics: HashMap<Arc<str>, Choice>,
+    topics: BTreeMap<Arc<str>, Choice>,
 }
 
 #[derive(Debug)]
@@ -27,7 +27,7 @@ struct Choice {
 impl Sticky {
     /// Creates a partitioner that switches partitions after `switch_after` bytes.
     pub(super) fn new(switch_after: usize) -> Self {
-        Self { switch_after, topics: HashMap::new() }
+        Self { switch_after, topics: BTreeMap::new() }
     }
 
     /// The partition for a record of this size; one with a leader if there is any. `None` for a

@@ -105,7 +105,7 @@ impl PartitionQueue {
         record: &NewRecord<'_>,
         held: usize,
         batch_size: usize,
-        now: Instant,
+        now: impl FnOnce() -> Instant,
         make: impl FnOnce() -> Arc<Completion>,
     ) -> Result<(Delivery, bool), BatchError> {
         let mut news = false;
@@ -117,7 +117,7 @@ impl PartitionQueue {
         }
         let open = self.open.get_or_insert_with(|| {
             news = true;
-            OpenBatch::new(make(), self.is_transactional, now)
+            OpenBatch::new(make(), self.is_transactional, now())
         });
         let delivery = open.append(record, held)?;
         Ok((delivery, news))

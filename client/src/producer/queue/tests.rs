@@ -12,7 +12,7 @@ fn queue() -> PartitionQueue {
 fn append(queue: &mut PartitionQueue, batch_size: usize, now: Instant) -> bool {
     let record = NewRecord { value: Some(b"0123456789"), ..NewRecord::default() };
     let make = || Completion::new("t".into(), 0);
-    queue.append(&record, 1, batch_size, now, make).expect("a small record").1
+    queue.append(&record, 1, batch_size, || now, make).expect("a small record").1
 }
 
 /// A queue of sealed batches with one record each.
