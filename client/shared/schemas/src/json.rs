@@ -24,7 +24,7 @@ pub(crate) struct Json {
 
 impl Json {
     pub(crate) fn for_input_of(size: usize) -> Self {
-        Self { text: String::new(), max_size: max_size(size), depth: 0 }
+        Self { text: String::with_capacity(64 + 2 * size), max_size: max_size(size), depth: 0 }
     }
 
     pub(crate) fn into_text(self) -> String {

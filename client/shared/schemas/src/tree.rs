@@ -1,9 +1,8 @@
 //! JSON that keeps the order of its members and all digits of its numbers.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fmt;
 
-use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
 use crate::limits::JSON_DEPTH;
@@ -22,26 +21,42 @@ impl Tree {
     /// Accepts comments, as Java's Avro does. The last of equally named members counts.
     pub(crate) fn parse(text: &str) -> Result<Tree, String> {
         let text = without_comments(text)?;
-        let tree = serde_json::from_slice(&text).and_then(Tree::of);
+        let tree =
+            serde_json::from_slice(&text).and_then(|raw: &RawValue| Tree::take(&mut raw.get()));
         tree.map_err(|error| format!("invalid JSON: {error}"))
     }
 
-    fn of(raw: &RawValue) -> serde_json::Result<Tree> {
-        let text = raw.get();
-        Ok(match text.as_bytes().first() {
-            Some(b'n') => Tree::Null,
-            Some(b't' | b'f') => Tree::Bool(text == "true"),
-            Some(b'"') => Tree::String(serde_json::from_str(text)?),
+    /// Takes the value that `rest` begins with. The library has checked the syntax, but it would
+    /// round numbers.
+    fn take(rest: &mut &str) -> serde_json::Result<Tree> {
+        Ok(match rest.as_bytes().first() {
+            Some(b'"') => Tree::String(take_string(rest)?),
             Some(b'[') => {
-                let items: Vec<&RawValue> = serde_json::from_str(text)?;
-                Tree::Array(items.into_iter().map(Tree::of).collect::<Result<_, _>>()?)
+                let mut items = Vec::new();
+                while has_next(rest) {
+                    items.push(Tree::take(rest)?);
+                }
+                Tree::Array(items)
             }
             Some(b'{') => {
-                let Members(members) = serde_json::from_str(text)?;
-                let members = members.into_iter().map(|(name, raw)| Ok((name, Tree::of(raw)?)));
-                Tree::Object(members.collect::<serde_json::Result<_>>()?)
+                let mut members = Vec::new();
+                while has_next(rest) {
+                    let name = take_string(rest)?;
+                    *rest = rest.trim_ascii_start()[":".len()..].trim_ascii_start();
+                    members.push((name, Tree::take(rest)?));
+                }
+                Tree::Object(without_repeated_names(members))
             }
-            _ => Tree::Number(text.into()),
+            _ => {
+                let is_end = |byte: u8| matches!(byte, b',' | b']' | b'}' | ..=b' ');
+                let word;
+                (word, *rest) = rest.split_at(rest.bytes().position(is_end).unwrap_or(rest.len()));
+                match word {
+                    "null" => Tree::Null,
+                    "true" | "false" => Tree::Bool(word == "true"),
+                    digits => Tree::Number(digits.into()),
+                }
+            }
         })
     }
 
@@ -175,31 +190,61 @@ fn without_comments(text: &str) -> Result<Vec<u8>, String> {
     Ok(bytes)
 }
 
-/// The members of an object in their order, with their values not yet parsed.
-struct Members<'a>(Vec<(String, &'a RawValue)>);
-
-impl<'a> Deserialize<'a> for Members<'a> {
-    fn deserialize<D: Deserializer<'a>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(Members(Vec::new()))
+/// Passes an opening bracket, a comma or a closing bracket, and tells whether an item follows.
+fn has_next(rest: &mut &str) -> bool {
+    let (mark, after) = rest.trim_ascii_start().split_at(1);
+    *rest = after.trim_ascii_start();
+    match mark {
+        "[" | "{" if rest.starts_with([']', '}']) => has_next(rest),
+        _ => !matches!(mark, "]" | "}"),
     }
 }
 
-impl<'a> Visitor<'a> for Members<'a> {
-    type Value = Members<'a>;
+fn take_string(rest: &mut &str) -> serde_json::Result<String> {
+    let mut strings = serde_json::Deserializer::from_str(rest).into_iter();
+    let text = strings.next().transpose()?.unwrap_or_default();
+    *rest = &rest[strings.byte_offset()..];
+    Ok(text)
+}
 
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object")
+/// A name keeps its first place and its last value.
+fn without_repeated_names(mut members: Vec<(String, Tree)>) -> Vec<(String, Tree)> {
+    let mut order = Vec::from_iter(0..members.len());
+    order.sort_by_key(|index| &members[*index].0);
+    let mut repeated = BTreeSet::new();
+    for [earlier, later] in order.array_windows().rev() {
+        if members[*earlier].0 == members[*later].0 {
+            members.swap(*earlier, *later);
+            repeated.insert(*later);
+        }
+    }
+    let mut indexes = 0..;
+    members.retain(|_| indexes.next().is_some_and(|index| !repeated.contains(&index)));
+    members
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_keep_their_order_and_digits_whatever_the_white_space() {
+        let compact = r#"{"b":[[],{},[1.50,-1e400,true,null]],"a":"\"],ü\\","":{"c":false}}"#;
+        let spaced = format!(" {:#} ", Tree::parse(compact).unwrap()).replace("[]", "[\t\r\n]");
+        assert_eq!(Tree::parse(&spaced.replace("\":", "\" :")).unwrap().to_string(), compact);
+        assert_eq!(Tree::parse(" 7 "), Ok(Tree::Number("7".into())));
     }
 
-    fn visit_map<A: MapAccess<'a>>(mut self, mut map: A) -> Result<Members<'a>, A::Error> {
-        let mut places = BTreeMap::new();
-        while let Some((name, value)) = map.next_entry::<String, &RawValue>()? {
-            let place = *places.entry(name.clone()).or_insert(self.0.len());
-            match self.0.get_mut(place) {
-                Some(member) => member.1 = value,
-                None => self.0.push((name, value)),
-            }
+    #[test]
+    fn repeated_name_keeps_its_first_place_and_its_last_value() {
+        let tree = Tree::parse(r#"{"b":1,"a":2,"b":3,"c":4,"\u0062":5,"a":6}"#).unwrap();
+        assert_eq!(tree.to_string(), r#"{"b":5,"a":6,"c":4}"#);
+    }
+
+    #[test]
+    fn invalid_json_is_an_error() {
+        for text in ["", "[", "[1,]", "{\"a\"}", "{1:2}", "\"\\ud800\"", "nul", "1 2", "[}"] {
+            assert!(Tree::parse(text).unwrap_err().starts_with("invalid JSON"), "{text}");
         }
-        Ok(self)
     }
 }

@@ -26,7 +26,10 @@ impl Schema {
         if self.has_any {
             packed::convert(&mut message, packed::wrap_unknown, 0)?;
         }
-        let mut text = Bounded { bytes: Vec::new(), max_size: max_size(data.len()) };
+        let mut text = Bounded {
+            bytes: Vec::with_capacity(64 + 2 * data.len()),
+            max_size: max_size(data.len()),
+        };
         let mut writer = serde_json::Serializer::with_formatter(&mut text, Shallow { depth: 0 });
         message.serialize_with_options(&mut writer, &OPTIONS).map_err(|error| error.to_string())?;
         let text = String::from_utf8(text.bytes).map_err(|error| error.to_string())?;
@@ -97,11 +100,16 @@ struct Bounded {
 
 impl io::Write for Bounded {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_all(bytes).map(|()| bytes.len())
+    }
+
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
         if self.bytes.len() > self.max_size {
             let message = format!("the decoded record exceeds {} bytes", self.max_size);
             return Err(io::Error::other(message));
         }
-        self.bytes.write(bytes)
+        self.bytes.write_all(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {
