@@ -7,10 +7,13 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use clap::Args;
 use futures_util::FutureExt;
+use futures_util::stream::{BoxStream, StreamExt};
+use synod_client::Cluster;
 use synod_client::admin::Admin;
 use synod_client::producer::{Acks, Delivery, Producer, ProducerConfig, Receipt};
 use synod_wire::schedule::SCHEDULE_ID;
-use tokio::sync::mpsc;
+use tokio::sync::oneshot;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::access::Access;
 use crate::access::connect::Connect;
@@ -19,9 +22,9 @@ use crate::arguments::schedule::ScheduleArgs;
 use crate::arguments::topic_names::{suggestion, warn_if_mistyped};
 use crate::records::ImportCheck;
 use crate::records::format::unescape;
-use crate::records::input::{Cut, Input, MAX_RECORD_SIZE, Piece};
+use crate::records::input::{Cut, Input, MAX_RECORD_SIZE};
 use crate::records::json::{self, Given};
-use crate::records::shape::{Form, Shape, parse_header};
+use crate::records::shape::{Form, Shape, Shaped, parse_header};
 use crate::registry::{EncodeOptions, Encoding};
 use crate::terminal::output::Failure;
 use crate::terminal::progress::Progress;
@@ -115,7 +118,7 @@ pub(crate) async fn run(args: ProduceArgs) -> Result<(), Failure> {
     shape.encoding = Encoding::new(Admin::new(cluster.clone()), topic, &args.schemas)
         .await
         .map_err(Failure::Failed)?;
-    let producer = Producer::new(cluster.clone(), config)?;
+    let (producer, _running) = start_producer(cluster.clone(), config).await?;
     if args.schedule.cancel {
         let (receipt, matched) = producer
             .write_scheduled(shape.build(shape.encoded(Given::default()).map_err(Failure::Failed)?))
@@ -128,14 +131,16 @@ pub(crate) async fn run(args: ProduceArgs) -> Result<(), Failure> {
     let pieces = input
         .read(cut)
         .map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))?;
-    let mut source = Source { pieces, progress, in_bytes: in_bytes.is_some() };
     let mut sent = Sent::new(args.json);
     let check = ImportCheck::new(cluster.clone(), shape.topic.clone());
+    let has_schedule_id = shape.headers.iter().any(|(name, _)| name == SCHEDULE_ID);
+    let groups = shape.convert(pieces).boxed();
+    let mut source = Source { groups, progress, in_bytes: in_bytes.is_some() };
     let limit = args.count.unwrap_or(u64::MAX);
     let is_interrupted = tokio::select! {
         biased;
         () = stop::asked() => true,
-        ended = send(&producer, &check, &mut source, limit, &mut shape, &mut sent) => {
+        ended = send(&producer, &check, &mut source, limit, has_schedule_id, &mut sent) => {
             ended.map(|()| false)?
         }
     };
@@ -161,9 +166,35 @@ pub(crate) async fn run(args: ProduceArgs) -> Result<(), Failure> {
     }
 }
 
+/// The producer compresses and sends on a thread of its own, which ends with the guard.
+async fn start_producer(
+    cluster: Cluster,
+    config: ProducerConfig,
+) -> Result<(Producer, DropGuard), Failure> {
+    let (sender, started) = oneshot::channel();
+    let stop = CancellationToken::new();
+    let guard = stop.clone().drop_guard();
+    let run = move || -> io::Result<()> {
+        tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+            if sender.send(Producer::new(cluster, config)).is_ok() {
+                stop.cancelled().await;
+            }
+        });
+        Ok(())
+    };
+    let failed = |reason| Failure::failed(format!("cannot start a thread: {reason}"));
+    let thread = std::thread::Builder::new().name("producer".into()).spawn(run).map_err(failed)?;
+    match started.await {
+        Ok(producer) => Ok((producer?, guard)),
+        Err(_) => Err(failed(
+            thread.join().ok().and_then(Result::err).unwrap_or(io::ErrorKind::Other.into()),
+        )),
+    }
+}
+
 /// What is read, and how far it has come.
 struct Source {
-    pieces: mpsc::Receiver<Vec<io::Result<Piece>>>,
+    groups: BoxStream<'static, Vec<Shaped>>,
     progress: Progress,
     /// Whether progress is counted in bytes and not in records.
     in_bytes: bool,
@@ -176,21 +207,20 @@ async fn send(
     check: &ImportCheck,
     source: &mut Source,
     limit: u64,
-    shape: &mut Shape,
+    has_schedule_id: bool,
     sent: &mut Sent,
 ) -> Result<(), Failure> {
     let (mut number, mut size) = (0, 0);
-    let has_schedule_id = shape.headers.iter().any(|(name, _)| name == SCHEDULE_ID);
     let mut group = Vec::new().into_iter();
     while number < limit && sent.failed.is_none() {
-        let Some(piece) = group.next() else {
+        let Some((record, piece_size)) = group.next() else {
             source.progress.show(if source.in_bytes { size } else { number });
-            // The producer's task runs on this thread too.
+            // Lets a signal be noticed while the input is always ready.
             tokio::task::yield_now().await;
             tokio::select! {
                 biased;
                 settled = sent.settle_some() => settled?,
-                next = source.pieces.recv(), if sent.deliveries.len() < MAX_UNSETTLED => {
+                next = source.groups.next(), if sent.deliveries.len() < MAX_UNSETTLED => {
                     let Some(next) = next else { break };
                     group = next.into_iter();
                 }
@@ -198,10 +228,7 @@ async fn send(
             continue;
         };
         number += 1;
-        let record = piece.map_err(|error| error.to_string()).and_then(|piece| {
-            size += piece.size;
-            shape.record(piece.bytes)
-        });
+        size += piece_size;
         let taken = match record {
             Ok(Some(mut record)) => {
                 let rejection = check.rejection(&record).await;

@@ -1,12 +1,23 @@
 //! Converts the pieces of the input of `produce` to records.
 
+use std::io;
+use std::num::NonZeroUsize;
+use std::panic::resume_unwind;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::{Either, FutureExt, ready};
+use futures_util::stream::{self, Stream, StreamExt};
 use synod_client::producer::ProducerRecord;
+use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
 
+use super::input::Piece;
 use super::json::{self, Given};
 use super::{Encoding, Part};
+
+/// With more threads that encode, the one that sends the records is the limit.
+const MAX_THREADS: usize = 8;
 
 /// What a piece of the input holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,7 +31,7 @@ pub(crate) enum Form {
 }
 
 /// How a piece of the input becomes a record.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Shape {
     /// `None`: the first piece shows it.
     pub(crate) form: Option<Form>,
@@ -33,7 +44,37 @@ pub(crate) struct Shape {
     pub(crate) encoding: Encoding,
 }
 
+/// What became of a piece, and the bytes that it took in the input.
+pub(crate) type Shaped = (Result<Option<ProducerRecord>, String>, u64);
+
 impl Shape {
+    /// Converts groups of pieces in order. Encoding is worth the change to other threads.
+    pub(crate) fn convert(
+        mut self,
+        mut groups: mpsc::Receiver<Vec<io::Result<Piece>>>,
+    ) -> impl Stream<Item = Vec<Shaped>> {
+        let encodes = self.encoding.covers(Part::Key) || self.encoding.covers(Part::Value);
+        let core_count = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+        let converted = stream::poll_fn(move |task| groups.poll_recv(task)).map(move |group| {
+            // Until a piece has shown the form, each group depends on the one before.
+            if !encodes || self.form.is_none() {
+                return Either::Left(ready(self.convert_group(group)));
+            }
+            let mut shape = self.clone();
+            let work = spawn_blocking(move || shape.convert_group(group));
+            Either::Right(work.map(|it| it.unwrap_or_else(|it| resume_unwind(it.into_panic()))))
+        });
+        converted.buffered(if encodes { core_count.min(MAX_THREADS) + 1 } else { 1 })
+    }
+
+    fn convert_group(&mut self, group: Vec<io::Result<Piece>>) -> Vec<Shaped> {
+        let convert = |piece| match piece {
+            Ok(Piece { bytes, size }) => (self.record(bytes), size),
+            Err(error) => (Err(io::Error::to_string(&error)), 0),
+        };
+        group.into_iter().map(convert).collect()
+    }
+
     /// `None`: an empty line between records in JSON.
     pub(crate) fn record(&mut self, piece: Bytes) -> Result<Option<ProducerRecord>, String> {
         if self.encoding.covers(Part::Value) && !self.empty_is_null && piece.trim_ascii().is_empty()

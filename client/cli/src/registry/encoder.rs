@@ -1,10 +1,13 @@
 //! Turns JSON into the format of a subject.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use clap::Args;
 use synod_client::admin::Admin;
 use synod_schemas::api::Registered;
-use synod_schemas::{Schema, frame};
+use synod_schemas::{Schema, Source, frame};
+use thread_local::ThreadLocal;
 
 use super::api::{Api, segment};
 use crate::records::Part;
@@ -33,13 +36,15 @@ pub struct EncodeOptions {
 }
 
 /// The schemas of a topic's keys and values, where they are encoded.
-#[derive(Debug, Default)]
-pub struct Encoding([Option<Encoder>; 2]);
+#[derive(Clone, Debug, Default)]
+pub struct Encoding([Option<Arc<Encoder>>; 2]);
 
 #[derive(Debug)]
 struct Encoder {
     registered: Registered,
-    schema: Schema,
+    sources: Vec<Source>,
+    /// Threads that shared a Protobuf schema would contend for its reference count.
+    schemas: ThreadLocal<Schema>,
     message_type: Option<String>,
 }
 
@@ -75,7 +80,7 @@ impl Encoding {
                 Encoder::find(&api, &subject, *schema_version, message_type.clone()).await?;
             value = Some(found.ok_or_else(|| missing(&subject))?);
         }
-        Ok(Encoding([key, value]))
+        Ok(Encoding([key, value].map(|it| it.map(Arc::new))))
     }
 
     /// Whether this part is encoded.
@@ -86,11 +91,13 @@ impl Encoding {
     /// # Errors
     /// It is not JSON that fits the schema.
     pub fn encode(&self, part: Part, bytes: Bytes) -> Result<Bytes, String> {
-        let Some(Encoder { registered, schema, message_type }) = &self.0[part as usize] else {
+        let Some(encoder @ Encoder { registered, message_type, .. }) =
+            self.0[part as usize].as_deref()
+        else {
             return Ok(bytes);
         };
         let text = str::from_utf8(&bytes).map_err(|_| "it is not UTF-8".to_owned());
-        match text.and_then(|json| schema.encode(json, message_type.as_deref())) {
+        match text.and_then(|json| encoder.schema()?.encode(json, message_type.as_deref())) {
             Ok(data) => Ok(frame(registered.id, &data).into()),
             Err(reason) => {
                 let Registered { subject, version, .. } = registered;
@@ -117,9 +124,15 @@ impl Encoder {
         let Some(registered) = found.map_err(|error| error.to_string())? else { return Ok(None) };
         let sources =
             api.sources(&registered.references, "").await.map_err(|error| error.to_string())?;
-        let schema = Schema::new(registered.schema_type, &registered.schema, &sources);
-        let schema =
-            schema.map_err(|error| format!("cannot use the schema of {subject}: {error}"))?;
-        Ok(Some(Encoder { registered, schema, message_type }))
+        let encoder = Encoder { registered, sources, schemas: ThreadLocal::new(), message_type };
+        encoder.schema().map_err(|error| format!("cannot use the schema of {subject}: {error}"))?;
+        Ok(Some(encoder))
+    }
+
+    fn schema(&self) -> Result<&Schema, String> {
+        let Registered { schema_type, schema, .. } = &self.registered;
+        self.schemas.get_or_try(|| {
+            Schema::new(*schema_type, schema, &self.sources).map_err(|error| error.to_string())
+        })
     }
 }
