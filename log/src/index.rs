@@ -15,7 +15,7 @@ use crate::file_names::{INDEX_SUFFIX, file_name, join};
 use crate::idle_files::CachedFile;
 use crate::index_block::{
     BLOCK_ENTRY_COUNT, BLOCK_SIZE, FOOTER_SIZE, Footer, IndexEntry, decode_block, encode_block,
-    first_entry,
+    first_entry, search_block,
 };
 use crate::storage::{Access, File, Stay, Storage, remove_if_there, replace_file};
 
@@ -144,9 +144,9 @@ impl Index {
         let (file, count) = self.stored_file()?;
         let mut number = Self::last_block_where(|it| self.block_bytes(&*file, it), count, &holds)?;
         loop {
-            if let Some(entries) = self.stored_block(&*file, number) {
-                let after = entries.partition_point(&holds);
-                return after.checked_sub(1).map(|i| entries[i]);
+            let block = self.block_bytes(&*file, number);
+            if let Some(found) = block.and_then(|it| search_block(&it, self.base, number, &holds)) {
+                return found;
             }
             self.write().corrupted = true;
             number = number.checked_sub(1)?;

@@ -85,6 +85,27 @@ pub(crate) fn encode_block(base: u64, number: u32, entries: &[IndexEntry]) -> Ve
 
 /// Decodes block `number` of the segment at `base`; `None` if it is corrupt or another block.
 pub(crate) fn decode_block(bytes: &[u8], base: u64, number: u32) -> Option<Vec<IndexEntry>> {
+    let entries: Vec<_> = raw_entries(bytes, base, number)?.iter().map(entry_of).collect();
+    let rising = entries.windows(2).all(|w| {
+        w[0].offset_delta < w[1].offset_delta
+            && w[0].position < w[1].position
+            && w[0].max_timestamp_before <= w[1].max_timestamp_before
+    });
+    rising.then_some(entries)
+}
+
+/// The last entry of a block for which `holds` is true, if any; `None` as for [`decode_block`].
+pub(crate) fn search_block(
+    bytes: &[u8],
+    base: u64,
+    number: u32,
+    holds: impl Fn(&IndexEntry) -> bool,
+) -> Option<Option<IndexEntry>> {
+    let raw = raw_entries(bytes, base, number)?;
+    Some(raw[..raw.partition_point(|it| holds(&entry_of(it)))].last().map(entry_of))
+}
+
+fn raw_entries(bytes: &[u8], base: u64, number: u32) -> Option<&[[u8; ENTRY_SIZE]]> {
     if bytes.len() != BLOCK_SIZE as usize
         || bytes[..4] != BLOCK_MAGIC[..]
         || u64_at(bytes, 8) != base
@@ -94,14 +115,7 @@ pub(crate) fn decode_block(bytes: &[u8], base: u64, number: u32) -> Option<Vec<I
         return None;
     }
     let count = usize::try_from(u32_at(bytes, 20)).ok()?;
-    let raw = bytes.get(HEAD_SIZE..HEAD_SIZE + count.checked_mul(ENTRY_SIZE)?)?;
-    let entries: Vec<_> = raw.as_chunks().0.iter().map(entry_of).collect();
-    let rising = entries.windows(2).all(|w| {
-        w[0].offset_delta < w[1].offset_delta
-            && w[0].position < w[1].position
-            && w[0].max_timestamp_before <= w[1].max_timestamp_before
-    });
-    rising.then_some(entries)
+    bytes[HEAD_SIZE..].as_chunks().0.get(..count)
 }
 
 /// The first entry of a block, unchecked: a cheap guide for a binary search over blocks.

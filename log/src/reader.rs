@@ -1,5 +1,6 @@
 //! Reading batches of one segment through its map.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -87,6 +88,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The next batch that ends after the wanted offset and not beyond `end`.
+    #[inline(always)]
     pub(crate) fn next(&mut self, end: u64) -> LogResult<Next> {
         loop {
             if self.position >= self.size {
@@ -104,6 +106,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Moves past the batch that [`next`](Self::next) returned.
+    #[inline]
     pub(crate) fn skip(&mut self, header: &BatchHeader) {
         assert_eq!(header.base_offset(), self.offset, "skipping a batch that is not the next");
         self.position += header.size() as u64;
@@ -120,9 +123,8 @@ impl<'a> Reader<'a> {
     ) -> LogResult<Option<Bytes>> {
         while let Next::Batch(header) = self.next(end)? {
             if wanted(&header) {
-                let bytes = self.bytes(header.size())?;
-                self.verify(epochs, &header, &bytes)?;
-                return Ok(Some(bytes));
+                self.verify(epochs, &header)?;
+                return self.bytes(header.size()).map(Some);
             }
             self.skip(&header);
         }
@@ -146,18 +148,13 @@ impl<'a> Reader<'a> {
             return Ok(None);
         }
         self.look_ahead(max_size.max(first.size()) as u64);
-        let bytes = self.bytes(first.size())?;
-        self.verify(epochs, &first, &bytes)?;
+        self.verify(epochs, &first)?;
         self.skip(&first);
         while !self.is_at_buffer()
             && let Ok(Next::Batch(header)) = self.next(end)
         {
             let whole = self.position + header.size() as u64 - begin;
-            if whole > max_size as u64 {
-                break;
-            }
-            let intact = self.bytes(header.size()).and_then(|b| self.verify(epochs, &header, &b));
-            if intact.is_err() {
+            if whole > max_size as u64 || self.verify(epochs, &header).is_err() {
                 break;
             }
             self.skip(&header);
@@ -197,10 +194,11 @@ impl<'a> Reader<'a> {
         }
     }
 
+    #[inline(always)]
     fn header(&mut self) -> LogResult<BatchHeader> {
         let size = (self.size - self.position).min(HEADER_SIZE as u64) as usize;
-        let bytes = self.bytes(size)?;
-        let header = BatchHeader::parse(&bytes).map_err(|e| self.corrupt(e.into()))?;
+        let range = self.fill(size)?;
+        let header = BatchHeader::parse(&self.window[range]).map_err(|e| self.corrupt(e.into()))?;
         if header.base_offset() != self.offset {
             let (found, expected) = (header.base_offset(), self.offset);
             return Err(self.corrupt(Corruption::BaseOffset { found, expected }));
@@ -218,28 +216,44 @@ impl<'a> Reader<'a> {
         Ok(header)
     }
 
-    /// `size` bytes at the position; the caller knows that the segment has them.
     fn bytes(&mut self, size: usize) -> LogResult<Bytes> {
+        self.fill(size).map(|range| self.window.slice(range))
+    }
+
+    /// The range of the window with `size` bytes at the position; the caller knows that the segment
+    /// has them.
+    #[inline(always)]
+    fn fill(&mut self, size: usize) -> LogResult<Range<usize>> {
         let held = self.window_position..self.window_position + self.window.len() as u64;
         let wanted = self.position..self.position + size as u64;
         assert!(wanted.end <= self.size, "read beyond the last batch");
         if wanted.start < held.start || wanted.end > held.end {
-            let range = wanted.start..self.window_end(WINDOW_SIZE).max(wanted.end);
-            // The end of a window may be corrupt where its beginning is not.
-            let read = self.file.read(range).or_else(|_| self.file.read(wanted.clone()));
-            self.window = read.map_err(|_| self.corrupt(Corruption::Unreadable))?;
-            self.window_position = wanted.start;
+            self.move_window(wanted)?;
         }
-        let from = (wanted.start - self.window_position) as usize;
-        Ok(self.window.slice(from..from + size))
+        let from = (self.position - self.window_position) as usize;
+        Ok(from..from + size)
     }
 
-    /// Verifies the checksum and the leader epoch. The base offset was checked with the header.
-    fn verify(&self, epochs: &EpochHistory, header: &BatchHeader, bytes: &Bytes) -> LogResult<()> {
-        let intact = header.check_crc(batch::checksum(bytes)).map_err(Corruption::from);
+    fn move_window(&mut self, wanted: Range<u64>) -> LogResult<()> {
+        let range = wanted.start..self.window_end(WINDOW_SIZE).max(wanted.end);
+        // The end of a window may be corrupt where its beginning is not.
+        let read = self.file.read(range).or_else(|_| self.file.read(wanted.clone()));
+        self.window = read.map_err(|_| self.corrupt(Corruption::Unreadable))?;
+        self.window_position = wanted.start;
+        Ok(())
+    }
+
+    /// Verifies the checksum and the leader epoch of the batch at the position. The base offset was
+    /// checked with the header.
+    #[inline(always)]
+    fn verify(&mut self, epochs: &EpochHistory, header: &BatchHeader) -> LogResult<()> {
+        let range = self.fill(header.size())?;
+        let checksum = batch::checksum(&self.window[range]);
+        let intact = header.check_crc(checksum).map_err(Corruption::from);
         intact.and_then(|()| epochs.check(header)).map_err(|corruption| self.corrupt(corruption))
     }
 
+    #[cold]
     fn corrupt(&self, reason: Corruption) -> LogError {
         let end = match reason {
             Corruption::Batch(BatchError::BadChecksum { .. }) | Corruption::LeaderEpoch { .. } => {

@@ -363,6 +363,17 @@ impl LogView {
             || file_ranges(&segments, from, size).all(|(it, range)| is_range_resident(it, range))
     }
 
+    /// Whether the byte at `distance` after `from`, or else the log's last, is in the page cache.
+    pub fn is_resident_ahead(&self, from: u64, distance: usize) -> bool {
+        crate::waiting::note_cache_check();
+        let segments = self.shared.segments();
+        let Some(first) = segments_from(&segments, from).next() else { return true };
+        first.index.is_resident(from)
+            && file_ranges(&segments, from, distance)
+                .last()
+                .is_none_or(|(segment, range)| is_range_resident(segment, range.end - 1..range.end))
+    }
+
     /// Asks the system to read ahead what [`LogView::read`] with these arguments would need.
     pub fn prefetch(&self, from: u64, max_size: usize) {
         for (segment, range) in file_ranges(&self.shared.segments(), from, max_size) {

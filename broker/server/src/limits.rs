@@ -48,8 +48,8 @@ pub(crate) const SOCKET_WRITE_SIZE: usize = 1 << 20;
 /// Slices handed to the kernel in one vectored write (Linux takes at most 1,024).
 pub(crate) const WRITE_SLICES: usize = 128;
 
-/// Read-ahead for a fetch of records that are not in the page cache.
-pub(crate) const COLD_READ_AHEAD: usize = 8 << 20;
+/// How far a consumer of a backlog is read ahead of. Linux caps a prefetch at one request.
+pub(crate) const COLD_READ_AHEAD: usize = 3 << 20;
 
 /// Capacity of a shard's inbox. Connections wait when it is full.
 pub(crate) const SHARD_INBOX: usize = 1024;

@@ -88,6 +88,7 @@ pub enum BatchError {
 }
 
 /// Computes the checksum of a complete encoded batch.
+#[inline]
 #[must_use]
 pub fn checksum(batch: &[u8]) -> u32 {
     crc_fast::crc32_iscsi(batch.get(CRC_START..).unwrap_or_default())
@@ -95,14 +96,18 @@ pub fn checksum(batch: &[u8]) -> u32 {
 
 /// The first [`HEADER_SIZE`] bytes of a batch, validated except for the checksum.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
+// Unaligned, it is moved in and out of a `Result` in overlapping pieces, which stalls the CPU.
+#[repr(align(8))]
 pub struct BatchHeader([u8; HEADER_SIZE]);
 
+// Readers call these for every batch, and the release build does not optimize across packages.
 impl BatchHeader {
     /// Parses the header at the beginning of `bytes`. Validates only its structure: the checksum
     /// covers the records too and is checked by [`Batch::verify_crc`].
     ///
     /// # Errors
     /// Every [`BatchError`] except `BadChecksum`; `Incomplete` only if the header is truncated.
+    #[inline]
     pub fn parse(bytes: &[u8]) -> Result<Self, BatchError> {
         let Some(raw) = bytes.first_chunk::<HEADER_SIZE>() else {
             // Report an older format as `BadMagic` even if it is shorter than a v2 header.
@@ -134,6 +139,7 @@ impl BatchHeader {
     ///
     /// # Errors
     /// Every [`BatchError`] except `BadChecksum`.
+    #[inline]
     pub fn parse_whole(bytes: &[u8]) -> Result<Self, BatchError> {
         let header = Self::parse(bytes)?;
         let (needed, available) = (header.size(), bytes.len());
@@ -147,6 +153,7 @@ impl BatchHeader {
     ///
     /// # Errors
     /// [`BatchError::BadChecksum`].
+    #[inline]
     pub fn check_crc(&self, computed: u32) -> Result<(), BatchError> {
         let stored = self.crc();
         if stored == computed { Ok(()) } else { Err(BatchError::BadChecksum { stored, computed }) }
@@ -154,6 +161,7 @@ impl BatchHeader {
 
     /// The bytes as stored.
     #[must_use]
+    #[inline]
     pub fn as_bytes(&self) -> &[u8; HEADER_SIZE] {
         &self.0
     }
@@ -161,120 +169,140 @@ impl BatchHeader {
     /// Offset of the first record. What a producer sends here means nothing until the leader has
     /// stamped the batch, and corruption can leave any value: compare it with the expected offset.
     #[must_use]
+    #[inline]
     pub fn base_offset(&self) -> u64 {
         field::BASE_OFFSET.of(&self.0).cast_unsigned()
     }
 
     /// First offset after the batch. Saturates where a corrupt base offset would overflow.
     #[must_use]
+    #[inline]
     pub fn end_offset(&self) -> u64 {
         self.base_offset().saturating_add(self.offset_count())
     }
 
     /// Offset of the last record, which compaction may have removed.
     #[must_use]
+    #[inline]
     pub fn last_offset(&self) -> u64 {
         self.end_offset() - 1
     }
 
     /// How many offsets the batch covers: at least 1.
     #[must_use]
+    #[inline]
     pub fn offset_count(&self) -> u64 {
         u64::from(self.last_offset_delta().unsigned_abs()) + 1
     }
 
     /// Size in bytes of the whole batch, header included.
     #[must_use]
+    #[inline]
     pub fn size(&self) -> usize {
         LENGTH_PREFIX_SIZE + field::BATCH_LENGTH.of(&self.0).unsigned_abs() as usize
     }
 
     /// Round of the ballot under which the batch was first proposed.
     #[must_use]
+    #[inline]
     pub fn leader_epoch(&self) -> i32 {
         field::LEADER_EPOCH.of(&self.0)
     }
 
     /// Record format.
     #[must_use]
+    #[inline]
     pub fn magic(&self) -> i8 {
         field::MAGIC.of(&self.0)
     }
 
     /// The stored CRC-32C.
     #[must_use]
+    #[inline]
     pub fn crc(&self) -> u32 {
         field::CRC.of(&self.0)
     }
 
     /// The attribute bits.
     #[must_use]
+    #[inline]
     pub fn attributes(&self) -> i16 {
         field::ATTRIBUTES.of(&self.0)
     }
 
     /// Number of the compression codec, 0 for none.
     #[must_use]
+    #[inline]
     pub fn compression(&self) -> u8 {
         (self.attributes() & CODEC_MASK) as u8
     }
 
     /// Whether the timestamps are the broker's time of appending.
     #[must_use]
+    #[inline]
     pub fn is_log_append_time(&self) -> bool {
         self.attributes() & LOG_APPEND_TIME_BIT != 0
     }
 
     /// Whether the batch belongs to a transaction.
     #[must_use]
+    #[inline]
     pub fn is_transactional(&self) -> bool {
         self.attributes() & TRANSACTIONAL_BIT != 0
     }
 
     /// Whether the batch holds a transaction marker instead of records.
     #[must_use]
+    #[inline]
     pub fn is_control(&self) -> bool {
         self.attributes() & CONTROL_BIT != 0
     }
 
     /// Offset of the last record relative to the first.
     #[must_use]
+    #[inline]
     pub fn last_offset_delta(&self) -> i32 {
         field::LAST_OFFSET_DELTA.of(&self.0)
     }
 
     /// Base for the records' timestamp deltas, in milliseconds since the epoch.
     #[must_use]
+    #[inline]
     pub fn base_timestamp(&self) -> i64 {
         field::BASE_TIMESTAMP.of(&self.0)
     }
 
     /// Greatest timestamp of the records, in milliseconds since the epoch.
     #[must_use]
+    #[inline]
     pub fn max_timestamp(&self) -> i64 {
         field::MAX_TIMESTAMP.of(&self.0)
     }
 
     /// The producer's id; `None` for a producer that is not idempotent.
     #[must_use]
+    #[inline]
     pub fn producer_id(&self) -> Option<i64> {
         Some(field::PRODUCER_ID.of(&self.0)).filter(|id| *id >= 0)
     }
 
     /// The producer epoch; without meaning when there is no producer id.
     #[must_use]
+    #[inline]
     pub fn producer_epoch(&self) -> i16 {
         field::PRODUCER_EPOCH.of(&self.0)
     }
 
     /// Sequence number of the first record; without meaning when there is no producer id.
     #[must_use]
+    #[inline]
     pub fn base_sequence(&self) -> i32 {
         field::BASE_SEQUENCE.of(&self.0)
     }
 
     /// Sequence number of the last record: sequences wrap from `i32::MAX` to 0.
     #[must_use]
+    #[inline]
     pub fn last_sequence(&self) -> i32 {
         let sum = i64::from(self.base_sequence()) + i64::from(self.last_offset_delta());
         (sum % (i64::from(i32::MAX) + 1)) as i32
@@ -282,6 +310,7 @@ impl BatchHeader {
 
     /// Number of records, as declared by the producer.
     #[must_use]
+    #[inline]
     pub fn record_count(&self) -> i32 {
         field::RECORD_COUNT.of(&self.0)
     }

@@ -59,9 +59,12 @@ pub(super) async fn read(
                 load_slowly(local, device, from, size, used).await;
             }
             let slice = match is_cold {
-                true => read_cold(local, from, size, first, end, !is_contended).await,
+                true => read_cold(local, from, size, first, end).await,
                 false => local.read(from, size, first, end),
             };
+            if let Some(slice) = slice.as_ref().ok().filter(|it| it.next_offset < end) {
+                read_ahead(local, device, slice.next_offset);
+            }
             let isolated = slice.as_ref().ok().filter(|_| is_isolated);
             let aborted =
                 isolated.map(|it| local.aborted_transactions(it.first_offset, it.next_offset));
@@ -80,6 +83,15 @@ pub(super) async fn read(
     }
 }
 
+/// A consumer of old records will request the following ones next. Each of its fetches extends the
+/// prefetched range, so that the device works while the response is on its way.
+fn read_ahead(log: &LogView, device: &DeviceBudget, from: u64) {
+    if !log.is_resident_ahead(from, COLD_READ_AHEAD) && !device.is_contended(clock::now().mono_ms) {
+        let cold = log.clone();
+        tokio::task::spawn_blocking(move || cold.prefetch(from, COLD_READ_AHEAD));
+    }
+}
+
 /// Reads records that are not in the page cache, on a blocking thread.
 async fn read_cold(
     log: &LogView,
@@ -87,12 +99,10 @@ async fn read_cold(
     size: usize,
     first: bool,
     end: u64,
-    reads_ahead: bool,
 ) -> Result<Slice, LogError> {
     let cold = log.clone();
     let read = move || {
-        // A consumer of old records will request the following ones next, so prefetch them.
-        cold.prefetch(from, if reads_ahead { size + COLD_READ_AHEAD } else { size });
+        cold.prefetch(from, size);
         cold.load(from, size);
         cold.read(from, size, first, end)
     };
