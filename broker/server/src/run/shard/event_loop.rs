@@ -205,7 +205,10 @@ impl EventLoop {
             let now = time_at(turn_began);
             for message in messages.drain(..) {
                 match message {
-                    ToShard::Request(request) => self.shard.handle_request(request, now)?,
+                    ToShard::Request(request) => {
+                        self.syncs.times.note_request();
+                        self.shard.handle_request(request, now)?;
+                    }
                     ToShard::Messages { from, messages, share } => {
                         self.shard.handle_messages(from, messages)?;
                         drop(share);

@@ -17,7 +17,7 @@ use crate::clock::STARTED;
 /// The syncs of one shard.
 #[derive(Debug, Default)]
 pub(super) struct Syncs {
-    times: SyncTimes,
+    pub(super) times: SyncTimes,
     /// The turn's only sync, if it may run inline.
     lone: Option<Sync>,
     /// Number of syncs in flight. A further sync would queue behind them on the disk.
