@@ -191,7 +191,8 @@ fn vote(image: &MetadataImage, membership: &Membership, member: &Member, votes: 
             "A cluster must have 3 or 5 voters, and a drained broker cannot be a voter.",
         ));
     }
-    Ok(vec![next.into()])
+    // Each membership takes a round, which would only delay the change that is requested again.
+    Ok(if member.votes == Some(votes) { Vec::new() } else { vec![next.into()] })
 }
 
 /// A voter that counts as lost may yet help to decide its own release, and be missed after that.

@@ -185,6 +185,19 @@ fn an_observer_can_be_kept_from_ever_voting() {
 }
 
 #[test]
+fn repeated_vote_command_writes_no_membership() {
+    let mut net = founders(8);
+    let request = Operate::new(Operation::Vote(8, true), false);
+    let decide =
+        |net: &Net| operate(&net.cluster.image, &request, &net.cluster.context, &net.connectivity);
+    let (records, _) = decide(&net);
+    assert_eq!(records.len(), 1);
+    net.cluster.take(records);
+    let (records, outlook) = decide(&net);
+    assert_eq!((records, outlook.is_ok()), (Vec::new(), true));
+}
+
+#[test]
 fn one_of_two_replicas_continues_alone_if_allowed_and_the_other_must_catch_up_first() {
     let mut net = founders(3).with_partition(&[2, 3]);
     toggle(&mut net, 2);
