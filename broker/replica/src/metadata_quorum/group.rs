@@ -506,7 +506,7 @@ impl Group {
                         effects,
                     )?;
                     if self.partition.ballot() == ballot {
-                        self.memberships.stood_with = self.memberships.kept.version;
+                        self.host.service_mut().out.extend(self.memberships.stand(self.me));
                     }
                     self.tell_role();
                 }

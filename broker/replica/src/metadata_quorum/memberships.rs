@@ -16,6 +16,7 @@ use std::{fmt, io};
 
 use bytes::Bytes;
 use synod_cluster::metadata::Membership;
+use synod_paxos::NodeId;
 
 use super::registering::is_noted;
 use crate::messages::ControlMessage;
@@ -57,6 +58,17 @@ impl Memberships {
             (self.kept, self.encoded) = (membership.clone(), membership.encode().into());
         }
         Ok(is_kept)
+    }
+
+    /// This broker stands for election. Others promise only in its membership, so a new one is to
+    /// be sent ahead of the `Prepare`: that saves them a round trip.
+    pub(super) fn stand(&mut self, me: NodeId) -> Vec<(NodeId, ControlMessage)> {
+        let version = self.kept.version;
+        if std::mem::replace(&mut self.stood_with, version) == version {
+            return Vec::new();
+        }
+        let others = self.kept.ids().map(|id| NodeId(id.0)).filter(|node| *node != me);
+        others.map(|node| (node, self.message())).collect()
     }
 
     /// Tells another broker, which takes it or answers with a newer one.

@@ -175,3 +175,30 @@ fn reassignment_at_any_stage_of_a_rebalance_is_not_undone() {
         }
     });
 }
+
+/// `Prepare`, `Promise` and `Adopt` take 300 ms. Asking for the membership would add 200 ms.
+#[test]
+fn far_broker_adopts_the_round_of_a_new_membership_without_asking_for_it() {
+    const NEAR: Range<usize> = 0..4;
+    const FAR: usize = 4;
+    let round = |world: &World, broker| {
+        world.replica(broker, METADATA_KEY).unwrap().replica().accepted_ballot().round
+    };
+    run_scenario(&Options { partition_count: 1, ..Options::calm(5, 3) }, |world| {
+        world.settle();
+        world.ask_controller(set_votes(FAR..FAR + 1, false));
+        for round_trip in [70, 140, 200] {
+            NEAR.for_each(|near| world.network.separate(near, FAR, round_trip * MS, 0));
+            world.settle();
+        }
+        let controller = world.settle();
+        let old_round = round(world, controller);
+        // The voters stay, so only one round follows.
+        let voters = world.controller.image().voters();
+        let observer = NEAR.into_iter().find(|it| voters.iter().all(|id| machine_of(id.0) != *it));
+        world.ask_controller(observer.into_iter().flat_map(|it| set_votes(it..it + 1, false)));
+        world.reach("the next round is adopted", |it| round(it, controller) > old_round);
+        world.run_until(world.now + 350 * MS).unwrap();
+        assert_eq!(round(world, FAR), round(world, controller));
+    });
+}
