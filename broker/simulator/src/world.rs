@@ -497,7 +497,7 @@ impl World {
         if machine.paused_until > self.now || machine.inbox.len() > 1_000 {
             return Ok(());
         }
-        self.arrive(broker, Some(pid), Input::Tick(self.network.measure(broker, self.now)))
+        self.arrive(broker, Some(pid), Input::Tick(self.surroundings(broker)))
     }
 
     fn heartbeat(&mut self, broker: usize, pid: u64) {

@@ -12,7 +12,7 @@ use crate::controller::{
 };
 use crate::failure_detection::connectivity::Connectivity;
 use crate::metadata::{
-    BrokerId, MetadataImage, MetadataRecord, TopicId,
+    BrokerId, MetadataImage, MetadataRecord,
     image::{BrokerImage, PartitionImage},
 };
 
@@ -78,13 +78,13 @@ pub fn failover(
             let may =
                 |broker: BrokerId| broker != partition.leader && !pacing.is_unfit(key, broker);
             let steady = |broker| may(broker) && leadership.is_steady(broker, &partition.replicas);
-            let fit = leadership.choose_among(topic.id, &partition.replicas, steady);
+            let fit = leadership.choose_among(key, &partition.replicas, steady);
             let is_brief = || suspect.is_some_and(|why| why.is_brief(connectivity, partition));
             if fit.is_none() && resigned.is_none() && is_brief() {
                 continue;
             }
-            let fit = fit.or_else(|| leadership.choose_among(topic.id, &partition.replicas, may));
-            let successor = successor(leadership, topic.id, partition, broken, resigned, fit);
+            let fit = fit.or_else(|| leadership.choose_among(key, &partition.replicas, may));
+            let successor = successor(leadership, key, partition, broken, resigned, fit);
             let Some((leader, promised)) = successor else { continue };
             records.extend(leadership.assign_leader(key, partition, leader, promised));
             if records.len() - first_assignment >= ASSIGNMENTS_PER_BATCH {
@@ -202,7 +202,7 @@ pub(super) fn suspects(
 /// leader assignment has to exceed besides the last one.
 fn successor(
     leadership: &Leadership<'_>,
-    topic: TopicId,
+    key: PartitionKey,
     partition: &PartitionImage,
     broken: bool,
     resigned: Option<&Resigned>,
@@ -210,7 +210,7 @@ fn successor(
 ) -> Option<(BrokerId, u32)> {
     let (leader, replicas) = (partition.leader, &partition.replicas);
     // Who could not lead lately may be able to by now, and is better than nobody.
-    let another = || fit.or_else(|| leadership.choose(topic, replicas, Some(leader)));
+    let another = || fit.or_else(|| leadership.choose(key, replicas, Some(leader)));
     let Some(resigned) = resigned else { return Some((another()?, 0)) };
     let same = || Some(leader).filter(|it| !broken && leadership.can_lead(*it, replicas));
     match resigned.reason {

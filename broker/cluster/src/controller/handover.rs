@@ -8,9 +8,8 @@ use crate::controller::request::{
     ElectLeaders, ElectionOutcome, LedPartition, ReturnLeadership, ShutDown,
 };
 use crate::failure_detection::connectivity::Connectivity;
-use crate::metadata::{BrokerId, TopicId};
 use crate::metadata::{
-    MetadataImage, MetadataRecord,
+    BrokerId, MetadataImage, MetadataRecord,
     error::{AdminError, AdminErrorKind as Kind},
 };
 
@@ -57,18 +56,29 @@ pub fn shut_down(
         let message = format!("another incarnation of broker {broker} is registered");
         return (Vec::new(), Err(AdminError::new(Kind::StaleIncarnation, message)));
     };
-    let mut records = relieve(image, broker, connectivity);
+    let mut records = hand_over(image, broker, connectivity, false);
     if !known.lost {
         records.push(MetadataRecord::BrokerLost { broker, incarnation, is_stopping: true });
     }
     (records, Ok(()))
 }
 
-/// Assigns other leaders wherever a broker leads and another can.
+/// Moves the leaderships of a broker that is full or in maintenance. The latter still takes
+/// writes, so it waits for successors that have caught up.
 pub fn relieve(
     image: &MetadataImage,
     broker: BrokerId,
     connectivity: &Connectivity,
+) -> Vec<MetadataRecord> {
+    hand_over(image, broker, connectivity, !connectivity.is_full(broker))
+}
+
+/// Assigns other leaders wherever a broker leads and another can.
+fn hand_over(
+    image: &MetadataImage,
+    broker: BrokerId,
+    connectivity: &Connectivity,
+    can_wait: bool,
 ) -> Vec<MetadataRecord> {
     let mut leadership = Leadership::new(image, connectivity);
     let fitness = leadership.fitness(broker);
@@ -82,8 +92,8 @@ pub fn relieve(
             return None;
         }
         let is_better = |it| fitness == Fitness::Fit || leadership.fitness(it) < fitness;
-        let successor = leadership.choose_among(TopicId::of(key), &partition.replicas, |it| {
-            it != broker && is_better(it)
+        let successor = leadership.choose_among(key, &partition.replicas, |it| {
+            it != broker && is_better(it) && !(can_wait && leadership.lags(it, key))
         })?;
         leadership.assign_leader(key, partition, successor, 0)
     })
@@ -155,7 +165,8 @@ fn elect(
         let message = "The preferred leader was not available.";
         (able.then_some(first), (Kind::PreferredLeaderNotAvailable, message))
     } else {
-        let other = || leadership.choose(topic.id, &known.replicas, Some(known.leader));
+        let other =
+            || leadership.choose(topic.id.partition(index), &known.replicas, Some(known.leader));
         let message = "No replica that can reach a majority of the replicas was available.";
         let chosen = if leads { Some(known.leader) } else { other() };
         (chosen, (Kind::EligibleLeadersNotAvailable, message))

@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_log::key::PartitionKey;
 
 use crate::failure_detection::{connectivity::Connectivity, link_history::CALM_TICKS};
-use crate::metadata::{BrokerId, MetadataImage, MetadataRecord, TopicId, image::PartitionImage};
+use crate::metadata::{
+    BrokerId, MetadataImage, MetadataRecord, PartitionImage, ReplicaChange, TopicId,
+};
 use crate::planted::{PlantedBug, is_planted};
 
 /// Whether a broker should lead, from best to worst.
@@ -66,21 +68,22 @@ impl<'a> Leadership<'a> {
     /// another: some clients do not reach that one yet.
     pub(super) fn choose(
         &self,
-        topic: TopicId,
+        key: PartitionKey,
         replicas: &[BrokerId],
         unfit: Option<BrokerId>,
     ) -> Option<BrokerId> {
-        self.choose_among(topic, replicas, |broker| Some(broker) != unfit)
+        self.choose_among(key, replicas, |broker| Some(broker) != unfit)
     }
 
     /// The same among those that `may` lead.
     pub(super) fn choose_among(
         &self,
-        topic: TopicId,
+        key: PartitionKey,
         replicas: &[BrokerId],
         may: impl Fn(BrokerId) -> bool,
     ) -> Option<BrokerId> {
         let fit = |broker: &&BrokerId| may(**broker) && self.can_lead(**broker, replicas);
+        let topic = TopicId::of(key);
         let racks = self.image.leader_racks(topic);
         // Any other choice costs a second change of leader.
         let preferred = self.image.preferred_among(topic, replicas);
@@ -89,10 +92,24 @@ impl<'a> Leadership<'a> {
             .iter()
             .filter(fit)
             .min_by_key(|it| {
-                let readiness = (self.fitness(**it), self.is_slow(**it), self.returned_at(**it));
+                let fitness = self.fitness(**it);
+                // Either stops the partition's writes, which maintenance does not.
+                let obstacles = (fitness == Fitness::Full, self.lags(**it, key));
+                let readiness = (obstacles, fitness, self.is_slow(**it), self.returned_at(**it));
                 (readiness, **it != preferred, racks.rank(self.image, **it), self.load(**it))
             })
             .copied()
+    }
+
+    /// Whether a replica would have to copy a backlog before it could serve as the leader.
+    pub(super) fn lags(&self, broker: BrokerId, key: PartitionKey) -> bool {
+        // It is a choice only once its leader says that it has caught up. The reports are older.
+        let is_added = |known: &PartitionImage| {
+            matches!(known.change.as_deref(), Some(ReplicaChange::Copying(_)))
+                && !known.replicas.contains(&broker)
+        };
+        self.connectivity.lagging.contains(broker, key)
+            && !self.image.partition(TopicId::of(key), key.partition).is_some_and(is_added)
     }
 
     /// Whether a broker reports a stalled disk, or replicas that are still catching up.

@@ -223,7 +223,7 @@ pub(super) fn step(
     change: ReplicaChange,
 ) -> Option<MetadataRecord> {
     let stays = Some(known.leader).filter(|leader| replicas.contains(leader));
-    let leader = stays.or_else(|| leadership.choose(TopicId::of(key), &replicas, None))?;
+    let leader = stays.or_else(|| leadership.choose(key, &replicas, None))?;
     let round = next_round(known, 0)?;
     let absent = known.absent.filter(|_| !matches!(change, ReplicaChange::Leaving(_)));
     let (topic, partition) = (TopicId::of(key), key.partition);

@@ -50,8 +50,9 @@ pub(super) fn relieve(
     let partitions = std::collections::BTreeSet::from_iter(&report.partitions);
     let assignments = partitions.into_iter().filter_map(|led| {
         let known = still_led(image, report.broker, led)?;
-        let successor = leadership.choose(led.topic, &known.replicas, Some(report.broker))?;
-        leadership.assign_leader(led.topic.partition(led.partition), known, successor, 0)
+        let key = led.topic.partition(led.partition);
+        let successor = leadership.choose(key, &known.replicas, Some(report.broker))?;
+        leadership.assign_leader(key, known, successor, 0)
     });
     assignments.collect()
 }

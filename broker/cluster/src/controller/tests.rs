@@ -5,6 +5,7 @@ mod configs;
 mod failover;
 mod group_configs;
 mod handover;
+mod lagging;
 mod leader_racks;
 mod lifecycle;
 mod protection;

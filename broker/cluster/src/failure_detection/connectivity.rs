@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::lagging::LagReports;
 use super::link_history::{CALM_TICKS, Links};
 use super::status::BrokerStatus;
 use crate::metadata::membership::Membership;
@@ -82,6 +83,8 @@ pub struct Connectivity {
     stalled_alone_ticks: u64,
     /// The last tick at which each broker reported a stalled or full disk.
     disk_fault_ticks: BTreeMap<BrokerId, u64>,
+    /// The replicas that are not in sync, which brokers report apart from their heartbeats.
+    pub lagging: LagReports,
 }
 
 impl Connectivity {
@@ -100,6 +103,7 @@ impl Connectivity {
             own_status: None,
             stalled_alone_ticks: 0,
             disk_fault_ticks: BTreeMap::new(),
+            lagging: LagReports::default(),
         }
     }
 

@@ -2,5 +2,6 @@
 //! failover on it.
 
 pub mod connectivity;
+pub mod lagging;
 pub mod link_history;
 pub mod status;

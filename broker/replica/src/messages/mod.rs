@@ -9,7 +9,7 @@ use synod_paxos::{Heartbeat, Message, NodeId, Prepare};
 pub mod serde_forms;
 
 use serde_forms::HeartbeatForm;
-use synod_cluster::failure_detection::status::BrokerStatus;
+use synod_cluster::failure_detection::{lagging::LaggingReplica, status::BrokerStatus};
 
 /// What a replica says to another replica of its partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,15 +81,6 @@ pub struct IsrReport {
     pub lagging: Vec<LaggingReplica>,
     /// Brokers of whose replicas too many lag to be named: all of them count as lagging.
     pub crowded: Vec<u32>,
-}
-
-/// One replica that is not in sync.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct LaggingReplica {
-    /// The broker that hosts it.
-    pub node: u32,
-    pub topic: [u8; 16],
-    pub partition: u32,
 }
 
 /// A place in a partition at which a group stands.

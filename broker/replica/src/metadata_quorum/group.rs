@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use synod_cluster::controller::{Ask, ControllerContext, ControllerRequest, RegisterBroker};
 use synod_cluster::failure_detection::connectivity::{Connectivity, Report, Sighting};
-use synod_cluster::failure_detection::status::BrokerStatus;
+use synod_cluster::failure_detection::{lagging::LagReports, status::BrokerStatus};
 use synod_cluster::limits::{BROKER_TIMEOUT_TICKS, HEARTBEAT_TICKS, retransmission_ticks};
 use synod_cluster::metadata::{
     AdminError, BrokerId, IncarnationId, Membership, MetadataImage, TopicId, named,
@@ -340,10 +340,11 @@ impl Group {
         }
     }
 
-    /// Takes this broker's status, before each tick.
-    pub fn handle_status(&mut self, status: BrokerStatus) {
+    /// Takes this broker's status and the reports of lagging replicas, before each tick.
+    pub fn handle_status(&mut self, status: BrokerStatus, lagging: LagReports) {
         let connectivity = Arc::make_mut(&mut self.host.service_mut().connectivity);
         connectivity.handle_status(BrokerId(self.me.0), status);
+        connectivity.lagging = lagging;
     }
 
     pub(super) fn handle_round_trip(&mut self, round_trip_ms: u64) {

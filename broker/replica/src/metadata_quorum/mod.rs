@@ -29,7 +29,7 @@ pub use publish::Publish;
 use reopening::Reopening;
 use synod_cluster::clock::PeerClocks;
 use synod_cluster::controller::ControllerRequest;
-use synod_cluster::failure_detection::status::BrokerStatus;
+use synod_cluster::failure_detection::{lagging::LagReports, status::BrokerStatus};
 use synod_cluster::state_log::Now;
 #[cfg(any(test, feature = "simulator"))]
 pub use synod_cluster::state_log::batches::decode;
@@ -97,9 +97,9 @@ impl Control {
         self.group_mut().handle_departed(node, incarnation);
     }
 
-    /// Takes this broker's status, before each tick.
-    pub fn handle_status(&mut self, status: BrokerStatus) {
-        self.group.handle_status(status);
+    /// Takes this broker's status and the reports of lagging replicas, before each tick.
+    pub fn handle_status(&mut self, status: BrokerStatus, lagging: LagReports) {
+        self.group.handle_status(status, lagging);
     }
 
     /// Takes the round trip to the farthest broker, before each tick.

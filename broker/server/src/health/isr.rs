@@ -14,8 +14,9 @@ use synod_log::key::PartitionKey;
 
 use super::topic_scan::TopicScan;
 use crate::limits::{ISR_REPORT_MAX_AGE, LAGGING_TOLD, isr_report_factor};
+use synod_cluster::failure_detection::lagging::{LagReports, LaggingReplica};
 use synod_cluster::metadata::{BrokerId, MetadataImage, PartitionImage, TopicId};
-use synod_replica::messages::{IsrReport, LaggingReplica};
+use synod_replica::messages::IsrReport;
 
 /// What the brokers told last. Read without a lock.
 #[derive(Debug, Default)]
@@ -30,7 +31,7 @@ struct Told {
     newest: u64,
     /// When the broker last had applied all that any other had told.
     caught_up: Option<Instant>,
-    lagging: BTreeSet<LaggingReplica>,
+    lagging: Arc<BTreeSet<LaggingReplica>>,
     /// Brokers of whose replicas too many lag to be named.
     crowded: BTreeSet<BrokerId>,
 }
@@ -69,10 +70,9 @@ impl Told {
     /// Whether the broker said that it knew of the record at `offset` and found the replica
     /// to keep up.
     fn vouches(&self, offset: u64, replica: BrokerId, key: PartitionKey) -> bool {
-        let PartitionKey { topic, partition } = key;
         self.end > offset
             && !self.crowded.contains(&replica)
-            && !self.lagging.contains(&LaggingReplica { node: replica.0, topic, partition })
+            && !self.lagging.contains(&LaggingReplica::new(replica, key))
     }
 }
 
@@ -85,7 +85,7 @@ impl IsrReports {
     /// Takes what a broker tells.
     pub(crate) fn note(&self, from: BrokerId, report: IsrReport) {
         let (at, end) = (Instant::now(), report.end);
-        let lagging: BTreeSet<_> = report.lagging.into_iter().collect();
+        let lagging = Arc::new(BTreeSet::from_iter(report.lagging));
         let crowded: BTreeSet<_> = report.crowded.into_iter().map(BrokerId).collect();
         self.0.rcu(|all| {
             let newest = all.values().map(|told| told.newest).fold(end, u64::max);
@@ -108,6 +108,14 @@ impl IsrReports {
         let told = self.0.load().get(&broker)?.clone();
         let (heard, caught_up) = (told.at.elapsed(), told.caught_up.map(|at| at.elapsed()));
         Some(Followed { end: told.end, heard, caught_up })
+    }
+
+    /// The replicas that current reports name. A dead leader's last report outlasts its failover.
+    pub(crate) fn lagging(&self, image: &MetadataImage) -> LagReports {
+        let all = self.0.load();
+        let now = Instant::now();
+        let named = all.values().filter(|it| !it.lagging.is_empty() && it.is_current(image, now));
+        LagReports(named.map(|it| it.lagging.clone()).collect())
     }
 
     /// The end of the newest metadata that any broker has reported.
@@ -275,7 +283,7 @@ impl OutOfSync {
         if vouches_less || !image.brokers().eq(self.scan.image().brokers()) {
             self.scan = TopicScan::default();
         }
-        let named = told.values().flat_map(|it| &it.lagging).filter(|it| it.node == me.0);
+        let named = told.values().flat_map(|it| &*it.lagging).filter(|it| it.node == me.0);
         let named = named.map(|it| PartitionKey { topic: it.topic, partition: it.partition });
         let suspects = named.chain(self.scan.found().copied()).map(TopicId::of).collect();
         self.scan.update(image, suspects, |topic| {
@@ -381,6 +389,20 @@ mod tests {
         let report = IsrReport { end: world.image.end(), lagging: Vec::new(), crowded };
         world.isr_reports.note(BrokerId(1), report);
         assert_eq!(world.in_sync(), [1, 3], "too many of its replicas lag to name this one");
+    }
+
+    #[test]
+    fn controller_gets_the_lagging_replicas_of_each_brokers_last_report() {
+        let world = World::new();
+        let lagging = || {
+            let reports = world.isr_reports.lagging(&world.image);
+            [1, 2, 3].map(|id| reports.contains(BrokerId(id), KEY))
+        };
+        world.tell(1, &[2]);
+        world.tell(3, &[3]);
+        assert_eq!(lagging(), [false, true, true]);
+        world.tell(1, &[]);
+        assert_eq!(lagging(), [false, false, true]);
     }
 
     #[test]

@@ -13,8 +13,9 @@ use crate::health::topic_scan::TopicScan;
 use crate::limits::{ISR_REPORT_INTERVAL, LAGGING_TOLD, isr_report_factor};
 use crate::peers::ControlLinks;
 use synod_cluster::controller::awaits_vote;
+use synod_cluster::failure_detection::lagging::LaggingReplica;
 use synod_cluster::metadata::{BrokerId, TopicImage};
-use synod_replica::messages::{ControlMessage, IsrReport, LaggingReplica};
+use synod_replica::messages::{ControlMessage, IsrReport};
 
 /// Tells it until the broker stops. Notes who is lost on the way.
 pub(super) async fn tell(broker: Arc<Broker>, links: ControlLinks) {

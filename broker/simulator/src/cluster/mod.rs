@@ -12,4 +12,5 @@ pub(crate) mod network;
 pub(crate) mod process;
 pub(crate) mod produce_requests;
 pub(crate) mod setting;
+pub(crate) mod surroundings;
 pub(crate) mod sync_meter;

@@ -9,7 +9,7 @@ use std::sync::mpsc::{self, TryRecvError};
 
 use synod_cluster::clock::Clock;
 use synod_cluster::controller::{Answer, Ask, ControllerRequest};
-use synod_cluster::failure_detection::status::BrokerStatus;
+use synod_cluster::failure_detection::{lagging::LagReports, status::BrokerStatus};
 use synod_cluster::limits::REOPEN_FREE_SIZE;
 use synod_cluster::metadata::{BrokerId, MetadataImage, TopicId};
 use synod_cluster::reply::Reply;
@@ -36,6 +36,7 @@ use crate::cluster::calls::Outbox;
 use crate::cluster::journal::Journal;
 use crate::cluster::network::Measured;
 use crate::cluster::produce_requests::ProduceRequests;
+use crate::cluster::surroundings::{LastReports, Surroundings};
 use crate::cluster::sync_meter::SyncMeter;
 use crate::workloads::request::{Answered, Produce};
 
@@ -53,7 +54,7 @@ const STALL_TIMEOUT_MS: u64 = 1_000;
 pub(crate) enum Input {
     /// Another broker's packet arrived.
     Packet(Route, Packet),
-    Tick(Measured),
+    Tick(Surroundings),
     /// A job's time is over.
     Job(u64),
     Journal,
@@ -182,6 +183,7 @@ pub(crate) struct Process {
     /// Since when a job has waited for a hung disk.
     pub(crate) blocked_since_ms: Option<u64>,
     tick_count: u64,
+    last_reports: LastReports,
     pub(crate) scrubs_rarely: bool,
     /// When other brokers were heard from, in milliseconds.
     contacts: BTreeMap<NodeId, u64>,
@@ -222,6 +224,7 @@ impl Process {
             is_turn_due: false,
             blocked_since_ms: None,
             tick_count: 0,
+            last_reports: LastReports::default(),
             scrubs_rarely: false,
             contacts: BTreeMap::new(),
             meter: SyncMeter::new(0),
@@ -265,7 +268,7 @@ impl Process {
         self.produces.set_time(now.mono_ms);
         match input {
             Input::Packet((from, _), packet) => self.handle_packet(from, packet, now),
-            Input::Tick(measured) => {
+            Input::Tick(Surroundings { links, reports, is_catching_up }) => {
                 // Far more often than a broker does, so that a run sees what it finds.
                 self.tick_count += 1;
                 let count = match self.scrubs_rarely {
@@ -273,8 +276,9 @@ impl Process {
                     false => self.shard.replicas().count() / 2 + 1,
                 };
                 (0..count).for_each(|_| self.shard.scrub());
-                self.report_status(now);
-                self.report_links(&measured);
+                let lagging = self.last_reports.update(reports, now.mono_ms);
+                self.report_status(lagging, is_catching_up, now);
+                self.report_links(&links);
                 let contacts = &self.contacts;
                 let heard = |peer, since| contacts.get(&peer).is_some_and(|at| *at >= since);
                 self.shard.handle_tick(now, &heard)
@@ -339,18 +343,19 @@ impl Process {
         }
     }
 
-    fn report_status(&mut self, now: Now) {
+    fn report_status(&mut self, lagging: LagReports, is_catching_up: bool, now: Now) {
         let Some(control) = self.shard.control() else { return };
         let free_size = self.data_dir.free_size().unwrap_or_default().min(DISK_SIZE);
-        control.handle_status(BrokerStatus {
+        let status = BrokerStatus {
             wall_ms: self.system_ms,
             free_size,
             total_size: DISK_SIZE,
             is_full: free_size < REOPEN_FREE_SIZE,
             is_stalled: self.blocked_since_ms.is_some_and(|it| now.mono_ms > it + STALL_TIMEOUT_MS)
                 || self.meter.stall_time().as_millis() > STALL_TIMEOUT_MS.into(),
-            ..BrokerStatus::default()
-        });
+            is_catching_up,
+        };
+        control.handle_status(status, lagging);
     }
 
     fn report_links(&mut self, measured: &Measured) {

@@ -1,8 +1,13 @@
 //! Three regions, with packet loss and narrow links. Distance is no fault, so no leader changes.
 
+use synod_cluster::controller::Ask;
+use synod_cluster::controller::request::Operate;
+use synod_wire::messages::operate_cluster::ClusterOperation;
+
 use super::run_scenario;
 use crate::agenda::{MS, SECOND};
 use crate::cluster::network::ROUND_TRIPS;
+use crate::cluster::process::node;
 use crate::faults::plan::{Fault, around};
 use crate::options::Options;
 use crate::workloads::clients::key_of;
@@ -81,5 +86,31 @@ fn batch_that_needs_five_seconds_on_the_link_is_written_and_changes_no_leader() 
         world.reach_replica(leader, "the batch is decided", |it| it.view().high_watermark() > 0);
         assert!(world.now - began >= 5 * SECOND);
         assert_eq!(world.controller.rounds(), rounds);
+    });
+}
+
+#[test]
+fn dead_leader_is_followed_by_the_complete_replica_although_its_broker_is_in_maintenance() {
+    run_scenario(&Options::calm(BROKER_COUNT, BROKER_COUNT), |world| {
+        world.run_until(world.now + 2 * SECOND).unwrap();
+        assert!(!world.has_lagging_replica());
+        let key = key_of(0);
+        let leader = world.leader(key).unwrap();
+        let [lagging, complete] = [1, 2].map(|it| (leader + it) % BROKER_COUNT);
+        let maintenance = ClusterOperation::BeginMaintenance(complete as i32 + 1);
+        world.ask(Ask::Operate(Operate::new(maintenance, false)));
+        let links = vec![(leader, lagging)];
+        world.strike(Fault::NarrowLinks { links, rate: 10_000, lasts: 30 * SECOND });
+        world.options.load.record_size = (50_000, 50_000);
+        let probe = world.clients.add_probe(key);
+        world.send(probe);
+        world.reach_replica((leader, key), "a follower lags", |it| {
+            it.view().high_watermark() > 0 && it.view().lagging().contains(&node(lagging))
+        });
+        world.run_until(world.now + 200 * MS).unwrap();
+        let assigned = |it: &World| it.controller.get(key).unwrap().ballot.node;
+        world.end(leader, true, None);
+        world.reach("it is replaced", |it| assigned(it) != node(leader));
+        assert_eq!(assigned(world), node(complete));
     });
 }

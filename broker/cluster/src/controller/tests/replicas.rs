@@ -24,7 +24,7 @@ fn partition(net: &Net) -> &PartitionImage {
     &net.cluster.image.topic("t").unwrap().partitions[0]
 }
 
-fn change(net: &mut Net, replicas: Option<&[i32]>) -> Option<Kind> {
+pub(super) fn change(net: &mut Net, replicas: Option<&[i32]>) -> Option<Kind> {
     let replicas = replicas.map(<[i32]>::to_vec);
     let item = NewReplicas { topic: "t".into(), partition: 0, replicas };
     let request = ChangeReplicas { partitions: vec![item], may_change_count: true };
@@ -34,7 +34,7 @@ fn change(net: &mut Net, replicas: Option<&[i32]>) -> Option<Kind> {
 }
 
 /// The present leader says that the last step is through.
-fn advance(net: &mut Net) {
+pub(super) fn advance(net: &mut Net) {
     let topic = net.cluster.image.topic("t").unwrap().id;
     let PartitionImage { leader, round, .. } = *partition(net);
     let partitions = vec![LedPartition { topic, partition: 0, round }];

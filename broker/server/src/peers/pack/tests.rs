@@ -11,8 +11,9 @@ use tokio_util::codec::Decoder;
 use super::super::frame::FrameDecoder;
 use super::*;
 use crate::limits::{PEER_HEADER_SIZE, REPLICA_MESSAGE_SIZE};
+use synod_cluster::failure_detection::lagging::LaggingReplica;
 use synod_cluster::failure_detection::status::BrokerStatus;
-use synod_replica::messages::{Incarnation, LaggingReplica, LinkedPeer, PartitionMessage};
+use synod_replica::messages::{Incarnation, LinkedPeer, PartitionMessage};
 
 fn encode(messages: Vec<ControlMessage>) -> Vec<u8> {
     let mut packed = Vec::new();

@@ -245,7 +245,8 @@ impl EventLoop {
         if let Some(control) = self.shard.control() {
             let status = *self.broker.watchdog().status();
             clock::set_peers(control.peer_clocks());
-            control.handle_status(BrokerStatus { wall_ms: unix_time_ms(), ..status });
+            let lagging = self.broker.isr_reports().lagging(&self.broker.image());
+            control.handle_status(BrokerStatus { wall_ms: unix_time_ms(), ..status }, lagging);
             let round_trip_ms = self.contacts.longest_round_trip_ms();
             control.handle_round_trip(round_trip_ms);
             self.broker.admission().set_round_trip(round_trip_ms);
