@@ -75,3 +75,22 @@ fn backup_of_a_cluster_across_regions_ends() {
     dev.cli.run("backup create first --wait");
     dev.cli.run("backup verify first");
 }
+
+#[test]
+#[ignore = "slow"]
+fn throttled_reassignment_to_a_far_region_copies_many_batches_in_a_round_trip() {
+    let dev = Dev::start(&REGIONS);
+    dev.cli.run("cluster config set follower.replication.throttled.rate=1000000");
+    dev.cli.run("topic create t --partitions 1 --replication-factor 1");
+    dev.cli.run("topic alter t --set follower.replication.throttled.replicas=*");
+    dev.cli.run("topic reassign t --to 1 --yes --wait");
+    let record = format!(r#"{{"value": "{}"}}"#, "x".repeat(2_500));
+    // With one batch for each round trip, these would take two minutes.
+    for _ in 0..600 {
+        let kind = "content-type: application/x-ndjson\r\n";
+        let response = dev.http("http", "POST /api/v1/topics/t/records", kind, &record);
+        assert!(response.contains(" 200 "), "{response}");
+    }
+    dev.cli.run("topic reassign t --to 3 --yes --wait=60");
+    assert_eq!(dev.cli.run("consume t --exit").lines().count(), 600);
+}

@@ -19,7 +19,8 @@ use crate::partition::{Outgoing, PartitionError};
 const QUESTIONS: usize = 4;
 
 /// Maximum bytes per copy request. A rate limit lowers it to the bytes allowed in [`PART_US`], so
-/// that a copy does not delay client requests for long.
+/// that a copy does not delay client requests for long. A copy gets one part for each round trip,
+/// so a longer round trip takes the place of that time.
 const PART_SIZE: u64 = 2 << 20;
 const PART_US: u64 = 2_500;
 
@@ -75,8 +76,9 @@ impl Pace<'_> {
         self.owed.fetch_add(size as u64, Relaxed);
     }
 
-    fn part_size(&self) -> u64 {
-        (self.rate / (1_000_000 / PART_US)).clamp(1, PART_SIZE)
+    fn part_size(&self, round_trip_ms: u64) -> u64 {
+        let part_us = PART_US.max(round_trip_ms * 1_000);
+        (self.rate.saturating_mul(part_us) / 1_000_000).clamp(1, PART_SIZE)
     }
 }
 
@@ -88,6 +90,8 @@ pub(super) struct Copier {
     copies: BTreeMap<(bool, PartitionKey), Transfer>,
     /// Queued copy requests from other brokers' adding replicas.
     questions: VecDeque<(NodeId, PartitionMessage)>,
+    /// To the farthest broker.
+    round_trip_ms: u64,
     pub(super) next_timer_ms: Option<u64>,
 }
 
@@ -170,6 +174,14 @@ impl Transfer {
 }
 
 impl Shard {
+    /// Takes the round trip to the farthest broker, before each tick.
+    pub fn handle_round_trip(&mut self, round_trip_ms: u64) {
+        self.copier.round_trip_ms = round_trip_ms;
+        if let Some(control) = self.control() {
+            control.handle_round_trip(round_trip_ms);
+        }
+    }
+
     /// Starts or stops copying, depending on whether the metadata lists this replica as adding.
     pub(super) fn follow_copying(&mut self, key: PartitionKey, entry: &PartitionImage) {
         let (me, copies) = (self.place.broker, &mut self.copier.copies);
@@ -217,7 +229,7 @@ impl Shard {
                 continue;
             }
             if let Message::Learn(learn) = &mut message.message {
-                learn.max_size = learn.max_size.min(pace.part_size());
+                learn.max_size = learn.max_size.min(pace.part_size(self.copier.round_trip_ms));
             }
             let before = self.effects.messages.len();
             partition.handle_message(from, message, &mut self.effects)?;
@@ -258,7 +270,7 @@ impl Shard {
                 copy.was_near = copy.is_near;
                 partition.copy_from(
                     copy.source(image, *key, entry),
-                    pace.part_size(),
+                    pace.part_size(self.copier.round_trip_ms),
                     &mut self.effects,
                 )?;
             }
@@ -270,6 +282,19 @@ impl Shard {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn part_holds_what_the_rate_allows_in_a_round_trip() {
+        let budget = Budget::default();
+        let sizes = |throttled| {
+            let pace = budget.pace(CopyRate { throttled, beside_clients: u64::MAX }, false);
+            [0, 2, 70, 200].map(|round_trip_ms| pace.part_size(round_trip_ms))
+        };
+        assert_eq!(sizes(1_000_000), [2_500, 2_500, 70_000, 200_000]);
+        assert_eq!(sizes(100_000_000), [250_000, 250_000, PART_SIZE, PART_SIZE]);
+        assert_eq!(sizes(u64::MAX), [PART_SIZE; 4]);
+        assert_eq!(sizes(0), [1; 4]);
+    }
 
     #[test]
     fn budget_enforces_its_rate_and_applies_a_new_rate_immediately() {

@@ -360,9 +360,7 @@ impl Process {
 
     fn report_links(&mut self, measured: &Measured) {
         self.produces.set_round_trip(measured.round_trip_ms);
-        if let Some(control) = self.shard.control() {
-            control.handle_round_trip(measured.round_trip_ms);
-        }
+        self.shard.handle_round_trip(measured.round_trip_ms);
         for peer in self.contacts.keys() {
             if measured.transferring.contains(&machine_of(peer.0)) {
                 self.shard.handle_transfer(*peer);

@@ -242,13 +242,13 @@ impl EventLoop {
 
     fn handle_tick(&mut self, now: Now) -> Result<(), PartitionError> {
         self.progress.note_tick();
+        let round_trip_ms = self.contacts.longest_round_trip_ms();
+        self.shard.handle_round_trip(round_trip_ms);
         if let Some(control) = self.shard.control() {
             let status = *self.broker.watchdog().status();
             clock::set_peers(control.peer_clocks());
             let lagging = self.broker.isr_reports().lagging(&self.broker.image());
             control.handle_status(BrokerStatus { wall_ms: unix_time_ms(), ..status }, lagging);
-            let round_trip_ms = self.contacts.longest_round_trip_ms();
-            control.handle_round_trip(round_trip_ms);
             self.broker.admission().set_round_trip(round_trip_ms);
         }
         let last_tick = std::mem::replace(&mut self.last_tick, Instant::now());
