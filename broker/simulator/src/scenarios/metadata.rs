@@ -23,7 +23,7 @@ use crate::world::{Event, World};
 
 impl World {
     /// Runs until the cluster is idle, and returns the controller.
-    fn settle(&mut self) -> usize {
+    pub(super) fn settle(&mut self) -> usize {
         self.run_until(self.now + 3 * SECOND).unwrap();
         self.controller_broker().expect("a controller")
     }

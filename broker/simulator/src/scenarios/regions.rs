@@ -89,6 +89,29 @@ fn batch_that_needs_five_seconds_on_the_link_is_written_and_changes_no_leader() 
     });
 }
 
+/// With one message for each round trip, the copy would take at least 14 s.
+#[test]
+fn copy_to_a_far_region_has_many_messages_in_flight() {
+    let mut options = Options::calm(BROKER_COUNT, 1);
+    options.tuning.tight = true;
+    options.load.record_size = (2_000, 2_000);
+    run_scenario(&options, |world| {
+        world.settle();
+        for _ in 0..100 {
+            let probe = world.clients.add_probe(key_of(0));
+            world.send(probe);
+            world.reach("it is acknowledged", |it| it.clients.probes[&probe].is_some());
+        }
+        world.move_apart(0);
+        let leader = world.leader(key_of(0)).unwrap();
+        let far = if leader == 2 { 0 } else { 2 };
+        let began = world.now;
+        world.reassign(&[leader, far]);
+        assert!(world.replica(far, key_of(0)).unwrap().view().log().size() >= 200_000);
+        assert!(world.now - began < 4 * SECOND, "{} µs", world.now - began);
+    });
+}
+
 #[test]
 fn dead_leader_is_followed_by_the_complete_replica_although_its_broker_is_in_maintenance() {
     run_scenario(&Options::calm(BROKER_COUNT, BROKER_COUNT), |world| {

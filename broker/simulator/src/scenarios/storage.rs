@@ -49,7 +49,7 @@ impl World {
         self.reach_replica((leader, KEY), "the log is trimmed", |it| it.log().start() == before);
     }
 
-    fn reassign(&mut self, brokers: &[usize]) {
+    pub(super) fn reassign(&mut self, brokers: &[usize]) {
         let replicas = Some(brokers.iter().map(|it| *it as i32 + 1).collect());
         let partitions = vec![NewReplicas { topic: "lasting".into(), partition: 0, replicas }];
         self.ask(Ask::ChangeReplicas(ChangeReplicas { partitions, may_change_count: true }));

@@ -7,10 +7,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use synod_cluster::kafka_config::topic_config::CopyRate;
 use synod_cluster::state_log::Now;
 
-/// Maximum bytes per copy request. A rate limit lowers it to the bytes allowed in [`PART_US`], so
-/// that a copy does not delay client requests for long. A copy gets one part for each round trip,
-/// so a longer round trip takes the place of that time.
-const PART_SIZE: u64 = 2 << 20;
+/// Maximum bytes in one message of a copy. A rate limit lowers it to the bytes allowed in
+/// [`PART_US`], so that a copy does not delay client requests for long.
+pub(super) const PART_SIZE: u64 = 2 << 20;
 const PART_US: u64 = 2_500;
 
 /// A broker's copy rate limiters, shared by all its shards.
@@ -23,7 +22,7 @@ pub(super) struct Budgets {
     pub(super) taking: Budget,
 }
 
-/// Time (µs) and size of the latest copied data, separately for throttled and other topics.
+/// A time (µs) and the bytes then not yet paid for, separately for throttled and other topics.
 #[derive(Debug, Default)]
 pub(super) struct Budget([(AtomicU64, AtomicU64); 2]);
 
@@ -55,16 +54,18 @@ impl Pace<'_> {
     pub(super) fn charge(&self, size: usize, now: Now) {
         // Allow some slack, so that a slightly late timer does not lower the rate.
         let earliest_us = (now.mono_ms * 1_000).saturating_sub(PART_US);
-        if self.wait_ms(now).is_none() {
-            self.at_us.store(self.free_us().max(earliest_us), Relaxed);
-            self.owed.store(0, Relaxed);
-        }
-        self.owed.fetch_add(size as u64, Relaxed);
+        let passed_us = earliest_us.saturating_sub(self.at_us.fetch_max(earliest_us, Relaxed));
+        let paid = self.rate.saturating_mul(passed_us) / 1_000_000;
+        self.owed.update(Relaxed, Relaxed, |owed| owed.saturating_sub(paid) + size as u64);
     }
 
-    pub(super) fn part_size(&self, round_trip_ms: u64) -> u64 {
-        let part_us = PART_US.max(round_trip_ms * 1_000);
-        (self.rate.saturating_mul(part_us) / 1_000_000).clamp(1, PART_SIZE)
+    pub(super) fn part_size(&self) -> u64 {
+        self.window_size(0).min(PART_SIZE)
+    }
+
+    /// What the rate allows in a round trip, or for one part.
+    pub(super) fn window_size(&self, round_trip_ms: u64) -> u64 {
+        (self.rate.saturating_mul(PART_US.max(round_trip_ms * 1_000)) / 1_000_000).max(1)
     }
 }
 
@@ -73,16 +74,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn part_holds_what_the_rate_allows_in_a_round_trip() {
+    fn window_holds_what_the_rate_allows_in_a_round_trip() {
         let budget = Budget::default();
         let sizes = |throttled| {
             let pace = budget.pace(CopyRate { throttled, beside_clients: u64::MAX }, false);
-            [0, 2, 70, 200].map(|round_trip_ms| pace.part_size(round_trip_ms))
+            [0, 2, 70, 200].map(|round_trip_ms| pace.window_size(round_trip_ms))
         };
         assert_eq!(sizes(1_000_000), [2_500, 2_500, 70_000, 200_000]);
-        assert_eq!(sizes(100_000_000), [250_000, 250_000, PART_SIZE, PART_SIZE]);
-        assert_eq!(sizes(u64::MAX), [PART_SIZE; 4]);
+        assert_eq!(sizes(100_000_000), [250_000, 250_000, 7_000_000, 20_000_000]);
+        assert!(sizes(u64::MAX).iter().all(|size| *size > 1 << 40));
         assert_eq!(sizes(0), [1; 4]);
+    }
+
+    #[test]
+    fn lower_rate_does_not_apply_to_what_was_paid_for() {
+        let budget = Budget::default();
+        let pace = |throttled| budget.pace(CopyRate { throttled, beside_clients: u64::MAX }, false);
+        let at = |mono_ms| Now { mono_ms, ..Now::default() };
+        // Each part arrives before the last one is paid for.
+        pace(1_000).charge(100, at(0));
+        (0..=60).for_each(|second| pace(1_000).charge(1_000, at(second * 1_000)));
+        assert_eq!(pace(100).wait_ms(at(60_000)).map(|ms| ms / 1_000), Some(71));
     }
 
     #[test]

@@ -1,23 +1,29 @@
 //! Copies logs to adding replicas from any existing replica, within both brokers' rate limits.
 
 mod budget;
+mod stream;
 mod transfer;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 pub use budget::CopyBudgets;
+use bytes::Bytes;
+use stream::Stream;
 use synod_cluster::metadata::{PartitionImage, ReplicaChange, TopicId};
 use synod_cluster::state_log::Now;
 use synod_log::key::PartitionKey;
 use synod_paxos::{Message, NodeId};
-use transfer::Transfer;
+use transfer::{TIMEOUT_MS, Transfer};
 
 use super::Shard;
 use crate::messages::PartitionMessage;
 use crate::partition::{Outgoing, PartitionError};
 
-/// Maximum number of copy requests in flight per shard.
-const QUESTIONS: usize = 4;
+/// Maximum number of replicas that a shard copies at once.
+const MAX_ACTIVE_COUNT: usize = 4;
+
+/// A stream is forgotten after this time without a request, which a waiting replica repeats.
+const STREAM_IDLE_MS: u64 = 2 * TIMEOUT_MS.1;
 
 /// A shard's incoming and outgoing replica copies.
 #[derive(Debug, Default)]
@@ -25,11 +31,22 @@ pub(super) struct Copier {
     budgets: CopyBudgets,
     /// This shard's adding replicas. Those of internal topics sort first.
     copies: BTreeMap<(bool, PartitionKey), Transfer>,
-    /// Queued copy requests from other brokers' adding replicas.
-    questions: VecDeque<(NodeId, PartitionMessage)>,
+    /// Other brokers' adding replicas that copy from this shard.
+    learners: BTreeMap<(NodeId, PartitionKey), Learner>,
+    /// How many parts it has given them.
+    part_count: u64,
     /// To the farthest broker.
     round_trip_ms: u64,
     pub(super) next_timer_ms: Option<u64>,
+}
+
+#[derive(Debug)]
+struct Learner {
+    stream: Stream,
+    /// The shard's count at its last part. The lowest is served first.
+    part_count: u64,
+    /// The first turn after its last request.
+    asked_ms: Option<u64>,
 }
 
 impl Copier {
@@ -37,8 +54,8 @@ impl Copier {
         Copier { budgets, ..Copier::default() }
     }
 
-    /// Inspects a message for a replica. Queues a copy request for the rate limiter, and returns
-    /// any other message.
+    /// Inspects a message for a replica. Keeps a copy request for the rate limiter, and returns any
+    /// other message.
     pub(super) fn pass(
         &mut self,
         from: NodeId,
@@ -46,18 +63,21 @@ impl Copier {
     ) -> Option<PartitionMessage> {
         let key = message.key;
         match &message.message {
-            Message::Learn(_) => {
-                match self.questions.iter_mut().find(|(who, it)| (*who, it.key) == (from, key)) {
-                    Some((_, older)) => *older = message,
-                    None => self.questions.push_back((from, message)),
+            Message::Learn(request) => {
+                if let Some(learner) = self.learners.get_mut(&(from, key)) {
+                    learner.stream.handle_request(request.clone());
+                    learner.asked_ms = None;
+                } else {
+                    let stream = Stream::new(request.clone());
+                    let learner = Learner { stream, part_count: self.part_count, asked_ms: None };
+                    self.learners.insert((from, key), learner);
                 }
                 return None;
             }
-            Message::Learned(learned) => {
+            Message::Learned(part) => {
                 let rank = self.copies.contains_key(&(true, key));
                 if let Some(copy) = self.copies.get_mut(&(rank, key)) {
-                    *copy.answer.get_or_insert(0) += message.payload_size();
-                    copy.is_near = learned.is_all;
+                    copy.handle_part(message.payload_size(), part.is_all);
                 }
             }
             _ => {}
@@ -101,35 +121,56 @@ impl Shard {
         Ok(())
     }
 
-    /// Serves queued copy requests. If any is throttled, returns the time to try again.
+    /// Sends each learner at most one part, so that clients are served between two. Returns the
+    /// time to go on.
     fn give(&mut self, is_busy: bool, now: Now) -> Result<Option<u64>, PartitionError> {
-        let (budgets, mut again_ms) = (&self.copier.budgets.0, None);
-        // Responses that had to wait for the disk are charged when they are sent.
-        for Outgoing { message, .. } in &self.effects.messages {
-            if let Message::Learned(_) = message.message
-                && let Some(partition) = self.partitions.get(&message.key)
-            {
-                let pace = budgets.giving.pace(partition.view().config().giving, is_busy);
-                pace.charge(message.payload_size(), now);
-            }
-        }
-        for (from, mut message) in std::mem::take(&mut self.copier.questions) {
-            let Some(partition) = self.partitions.activate(&message.key) else { continue };
-            let pace = budgets.giving.pace(partition.view().config().giving, is_busy);
-            if let Some(at) = pace.wait_ms(now) {
-                again_ms = Some(again_ms.map_or(at, |other| at.min(other)));
-                self.copier.questions.push_back((from, message));
+        // Parts that had to wait for the disk.
+        self.note_parts(0, is_busy, now);
+        self.copier
+            .learners
+            .retain(|_, it| now.mono_ms < *it.asked_ms.get_or_insert(now.mono_ms) + STREAM_IDLE_MS);
+        let due = self.copier.learners.iter().filter(|(_, it)| it.stream.has_next());
+        let mut due = Vec::from_iter(due.map(|(place, it)| (it.part_count, *place)));
+        due.sort_unstable();
+        let mut again_ms = None;
+        for (_, (node, key)) in due {
+            let Copier { budgets, learners, part_count, .. } = &mut self.copier;
+            let Some(partition) = self.partitions.activate(&key) else { continue };
+            let Some(learner) = learners.get_mut(&(node, key)) else { continue };
+            let pace = budgets.0.giving.pace(partition.view().config().giving, is_busy);
+            let wait_ms = pace.wait_ms(now);
+            again_ms = earlier(again_ms, wait_ms.unwrap_or(now.mono_ms));
+            if wait_ms.is_some() {
                 continue;
             }
-            if let Message::Learn(learn) = &mut message.message {
-                learn.max_size = learn.max_size.min(pace.part_size(self.copier.round_trip_ms));
-            }
+            *part_count += 1;
+            learner.part_count = *part_count;
+            let request = PartitionMessage {
+                key,
+                message: Message::Learn(learner.stream.next(pace.part_size())),
+                payload: Vec::new(),
+                is_checked: false,
+                producers: Bytes::new(),
+            };
             let before = self.effects.messages.len();
-            partition.handle_message(from, message, &mut self.effects)?;
-            let sent = self.effects.messages[before..].iter();
-            pace.charge(sent.map(|it| it.message.payload_size()).sum(), now);
+            partition.handle_message(node, request, &mut self.effects)?;
+            self.note_parts(before, is_busy, now);
         }
         Ok(again_ms)
+    }
+
+    /// Charges the parts among the outgoing messages from this index on.
+    fn note_parts(&mut self, from: usize, is_busy: bool, now: Now) {
+        for Outgoing { to, message } in &self.effects.messages[from..] {
+            let Message::Learned(part) = &message.message else { continue };
+            let Some(partition) = self.partitions.get(&message.key) else { continue };
+            let size = message.payload_size();
+            let rate = partition.view().config().giving;
+            self.copier.budgets.0.giving.pace(rate, is_busy).charge(size, now);
+            if let Some(learner) = self.copier.learners.get_mut(&(*to, message.key)) {
+                learner.stream.handle_sent(part, size);
+            }
+        }
     }
 
     /// Sends this shard's copy requests. If any is throttled, returns the time to try again.
@@ -138,36 +179,41 @@ impl Shard {
         self.copier
             .copies
             .retain(|(_, key), _| self.partitions.get(key).is_some_and(|it| !it.has_ended()));
-        let (mut active, mut again_ms) = (0, None);
+        let round_trip_ms = self.copier.round_trip_ms;
+        let mut active_count = 0;
+        let mut again_ms = None;
         for ((_, key), copy) in &mut self.copier.copies {
-            let (partition, entry) =
-                (self.partitions.activate(key), image.partition(TopicId::of(*key), key.partition));
-            let (Some(partition), Some(entry)) = (partition, entry) else { continue };
+            let Some(partition) = self.partitions.activate(key) else { continue };
+            let Some(entry) = image.partition(TopicId::of(*key), key.partition) else { continue };
             let pace = budgets.taking.pace(partition.view().config().taking, is_busy);
             let replica = partition.replica();
-            copy.note_answer(replica.log_end(), &pace, now);
+            let received_size = copy.step(replica.log_end(), round_trip_ms, now.mono_ms);
+            if received_size > 0 {
+                pace.charge(received_size, now);
+            }
             if !replica.is_learning()
                 || replica.promised().round < entry.round
-                || active >= QUESTIONS
+                || active_count >= MAX_ACTIVE_COUNT
             {
                 continue;
             }
-            if let Some(at) = pace.wait_ms(now) {
-                again_ms = Some(again_ms.map_or(at, |other| at.min(other)));
+            // The response takes a round trip, so the request precedes its budget by that.
+            if let Some(at) = pace.wait_ms(Now { mono_ms: now.mono_ms + round_trip_ms, ..now }) {
+                again_ms = earlier(again_ms, at - round_trip_ms);
                 continue;
             }
             // A copy whose requests time out does not count, so that it cannot block the others.
-            active += usize::from(copy.unanswered == 0);
-            if copy.asked_ms.is_none() && replica.durable_end() >= copy.end.min(replica.log_end()) {
-                (copy.asked_ms, copy.end) = (Some(now.mono_ms), replica.log_end());
-                copy.was_near = copy.is_near;
-                partition.copy_from(
-                    copy.source(image, *key, entry),
-                    pace.part_size(self.copier.round_trip_ms),
-                    &mut self.effects,
-                )?;
+            active_count += usize::from(copy.is_answered());
+            if let Some(size) = copy.request(replica.log_end(), replica.durable_end(), now.mono_ms)
+            {
+                let size = size.min(pace.window_size(round_trip_ms));
+                partition.copy_from(copy.source(image, *key, entry), size, &mut self.effects)?;
             }
         }
         Ok(again_ms)
     }
+}
+
+fn earlier(time_ms: Option<u64>, other_ms: u64) -> Option<u64> {
+    Some(time_ms.map_or(other_ms, |it| it.min(other_ms)))
 }
