@@ -89,7 +89,8 @@ impl Effort {
     /// Corruption that this meets is repaired from peers, as for any reader of the log.
     fn read_batch(&mut self, store: &Store, version: &Version) -> Result<(), Error> {
         let log = store.log.as_ref().ok_or(Error::UNREADABLE)?;
-        let (offset, size) = (version.offset, Store::PROPOSAL_SIZE + version.value_size);
+        let offset = version.offset;
+        let size = Store::PROPOSAL_SIZE + version.value_size;
         if !log.is_resident(offset, size) {
             if !self.may_wait {
                 return Err(Error::TOO_MANY_KEYS);
@@ -100,7 +101,8 @@ impl Effort {
             log.load(offset, size);
         }
         let batch = OpenBatch::read(log, offset).or(Err(Error::UNREADABLE))?;
-        let (size, count) = (batch.rest.data().len(), batch.rest.remaining());
+        let size = batch.rest.data().len();
+        let count = batch.rest.remaining();
         self.batches.truncate(KEPT_BATCHES - 1);
         self.batches.push_front(batch);
         self.spend(SEEK_KEYS + size / LIKE_A_KEY.0 + count / LIKE_A_KEY.1)

@@ -94,7 +94,8 @@ mod tests {
     #[test]
     fn behaves_as_an_ordered_map_and_leaves_its_copies_unchanged() {
         let mut random = Random::new(1);
-        let (mut map, mut model) = (OffsetMap::default(), BTreeMap::new());
+        let mut map = OffsetMap::default();
+        let mut model = BTreeMap::new();
         for offset in 0..3000 {
             let topic = random.pick(&["a", "ab", "b"]).into();
             let at = TopicPartition { topic, partition: random.below(140) as i32 - 40 };

@@ -51,7 +51,8 @@ impl Verification {
         let Verification { id, who, partition, verify_only } = self;
         let reply = reply.or_if_dropped(Err(TransactionError::NotCoordinator));
         let Some(key) = coordinator_key(&calls.image(), TRANSACTIONS_TOPIC, &id) else { return };
-        let (id, partitions) = (id.clone(), BTreeSet::from([partition]));
+        let id = id.clone();
+        let partitions = BTreeSet::from([partition]);
         let request = match verify_only {
             true => TransactionRequest::Verify(id, who, partitions, reply),
             // Such a producer gets a new epoch for each transaction: its connection is irrelevant.

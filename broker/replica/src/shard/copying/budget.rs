@@ -102,7 +102,8 @@ mod tests {
         let budgets = Budgets::default();
         let copied = |second: u64, throttled| {
             let rate = CopyRate { throttled, beside_clients: 50_000_000 };
-            let (mut size, is_busy) = (0, second > 3);
+            let is_busy = second > 3;
+            let mut size = 0;
             for mono_ms in second * 1_000..(second + 1) * 1_000 {
                 let now = Now { mono_ms, ..Now::default() };
                 let pace = budgets.giving.pace(rate, is_busy);

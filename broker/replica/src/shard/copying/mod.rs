@@ -97,7 +97,8 @@ impl Shard {
 
     /// Starts or stops copying, depending on whether the metadata lists this replica as adding.
     pub(super) fn follow_copying(&mut self, key: PartitionKey, entry: &PartitionImage) {
-        let (me, copies) = (self.place.broker, &mut self.copier.copies);
+        let me = self.place.broker;
+        let copies = &mut self.copier.copies;
         let Some(partition) = self.partitions.activate(&key) else { return };
         // The absent one of two replicas catches up unthrottled, like any returning follower.
         let is_new = matches!(entry.change.as_deref(), Some(ReplicaChange::Copying(_)))
