@@ -3,8 +3,9 @@
 //! A [`StateMachine`] applies records deterministically. [`StateLog`] holds its live value and
 //! turns requests into proposals. A request's handler is a pure function of the state that returns
 //! records and a response; the records go into the next proposal and the response is parked until
-//! they are decided. The live state changes only by decided records, read back from the bytes that
-//! were decided, so it always equals a replay.
+//! they are decided. The live state changes only by records that were read from the bytes that were
+//! decided, so it always equals a replay. The leader applies its records to a copy when it proposes
+//! them, and that copy becomes the live state when the same bytes are decided.
 //!
 //! The log grows with every change, even if the state does not. So the runtime periodically writes
 //! a snapshot of the state into the same log, as ordinary records, and the log before it is
@@ -55,6 +56,8 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
+
 pub use applied::AppliedState;
 use bytes::Bytes;
 pub use gathering::{PROPOSAL_RECORDS, PROPOSAL_SIZE};
@@ -81,7 +84,7 @@ pub type Parts<S> = Box<dyn Iterator<Item = Restate<S>> + Send>;
 /// `clone` must be cheap: each proposal is prepared on a copy of the live state.
 pub trait StateMachine: Clone + Default + Send + 'static {
     /// What the log is made of.
-    type Record;
+    type Record: Send;
 
     /// For a state that may be too large to rebuild at each startup.
     const CHECKPOINTING: Option<checkpoint::Checkpointing<Self>> = None;
@@ -164,7 +167,7 @@ pub struct Proposal {
     /// The offset that the first record must get.
     pub base_offset: u64,
     /// The records; never empty.
-    pub records: Vec<EncodedRecord>,
+    pub records: Arc<[EncodedRecord]>,
 }
 
 /// Why a request got no response from its handler.

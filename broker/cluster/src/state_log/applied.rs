@@ -70,11 +70,21 @@ impl<S: StateMachine> AppliedState<S> {
                 continue;
             }
             let record = S::decode(encoded)?;
-            self.state.apply(offset, &record)?;
-            self.end = offset + 1;
-            self.size += encoded.size() as u64 + self.state.replay_cost(&record);
+            self.apply_next(&record, encoded)?;
             see(record);
         }
+        Ok(())
+    }
+
+    /// Applies the record at its end.
+    pub(super) fn apply_next(
+        &mut self,
+        record: &S::Record,
+        encoded: &EncodedRecord,
+    ) -> Result<(), StateError> {
+        self.state.apply(self.end, record)?;
+        self.end += 1;
+        self.size += encoded.size() as u64 + self.state.replay_cost(record);
         Ok(())
     }
 

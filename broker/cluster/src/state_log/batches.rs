@@ -13,7 +13,7 @@ pub const BATCH_SIZE_LIMIT: usize = 64 << 20;
 pub fn encode(proposal: &Proposal, timestamp: i64) -> Result<Batch, StateError> {
     let mut builder =
         BatchBuilder::with_capacity(proposal.records.iter().map(EncodedRecord::size).sum());
-    for record in &proposal.records {
+    for record in proposal.records.iter() {
         let (key, value) = (record.key.as_deref(), record.value.as_deref());
         builder.append(&NewRecord { timestamp, key, value, ..NewRecord::default() })?;
     }

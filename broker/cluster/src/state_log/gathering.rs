@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::reads::{Reply, Responses};
-use super::{EncodedRecord, NotDone, StateError, StateMachine};
+use super::{AppliedState, EncodedRecord, NotDone, StateError, StateMachine};
 
 /// The default of [`StateMachine::PROPOSAL_RECORDS`].
 pub const PROPOSAL_RECORDS: usize = 4096;
@@ -40,13 +40,19 @@ where
     }
 }
 
+/// What a proposal leads to once it is decided.
+pub(super) struct Outcome<S: StateMachine> {
+    pub(super) applied: AppliedState<S>,
+    /// As a replay reads them.
+    pub(super) records: Vec<S::Record>,
+}
+
 /// The result of handling requests. Dropping it fails them: the leadership has ended meanwhile.
 pub(super) struct Handled<S: StateMachine> {
     pub(super) records: Vec<EncodedRecord>,
     pub(super) parked: Responses,
     pub(super) reads: Vec<Reply>,
-    /// The state with `records` applied.
-    pub(super) ahead: Option<S>,
+    pub(super) outcome: Option<Outcome<S>>,
     /// It has reached a size limit below the default.
     pub(super) is_split: bool,
     /// The requests that did not fit into the proposal.
@@ -54,23 +60,23 @@ pub(super) struct Handled<S: StateMachine> {
 }
 
 impl<S: StateMachine> Handled<S> {
-    /// `base` is the state that the records at `base_offset` will follow.
+    /// `base` is the state that the records will follow.
     pub(super) fn new(
-        base: &S,
-        base_offset: u64,
+        base: &AppliedState<S>,
         max_size: usize,
         mut rest: VecDeque<Box<dyn Waiting<S>>>,
     ) -> Self {
-        let mut gathered = Gathered::new(base, base_offset);
+        let mut gathered = Gathered::new(base);
         while gathered.records.len() < S::PROPOSAL_RECORDS
             && gathered.size < max_size
             && let Some(request) = rest.pop_front()
         {
             gathered.add(request);
         }
-        let Gathered { encoded: records, parked, reads, ahead, size, .. } = gathered;
+        let Gathered { records, encoded, parked, reads, ahead, size, .. } = gathered;
         let is_split = (max_size..PROPOSAL_SIZE).contains(&size) && !rest.is_empty();
-        Handled { records, parked, reads, ahead: Some(ahead), is_split, rest }
+        let outcome = Some(Outcome { applied: ahead, records });
+        Handled { records: encoded, parked, reads, outcome, is_split, rest }
     }
 }
 
@@ -84,10 +90,9 @@ impl<S: StateMachine> Drop for Handled<S> {
 
 /// A proposal in the making.
 struct Gathered<'a, S: StateMachine> {
-    base: &'a S,
-    base_offset: u64,
+    base: &'a AppliedState<S>,
     /// The base with `records` applied.
-    ahead: S,
+    ahead: AppliedState<S>,
     records: Vec<S::Record>,
     encoded: Vec<EncodedRecord>,
     size: usize,
@@ -97,10 +102,9 @@ struct Gathered<'a, S: StateMachine> {
 }
 
 impl<'a, S: StateMachine> Gathered<'a, S> {
-    fn new(base: &'a S, base_offset: u64) -> Self {
+    fn new(base: &'a AppliedState<S>) -> Self {
         Self {
             base,
-            base_offset,
             ahead: base.clone(),
             records: Vec::new(),
             encoded: Vec::new(),
@@ -111,33 +115,43 @@ impl<'a, S: StateMachine> Gathered<'a, S> {
     }
 
     fn add(&mut self, request: Box<dyn Waiting<S>>) {
-        let (records, reply) = request.handle(&self.ahead);
+        let (records, reply) = request.handle(self.ahead.state());
         if records.is_empty() && self.records.is_empty() {
             return self.reads.push(reply);
         }
         let kept = self.records.len();
-        self.records.extend(records);
-        if let Err(error) = self.apply(kept) {
+        self.records.reserve(records.len());
+        self.encoded.reserve(records.len());
+        if let Err(error) = records.into_iter().try_for_each(|record| self.push(record)) {
             tracing::error!(
                 %error,
                 "internal error: a request produced a record that cannot be applied; rejecting the \
                  request"
             );
-            self.records.truncate(kept);
-            self.ahead = self.base.clone();
-            let again = self.apply(0);
-            assert!(again.is_ok(), "records that were applied once cannot be applied again");
+            self.truncate(kept);
             return reply(Err(NotDone::Refused));
         }
-        let encoded = self.records[kept..].iter().map(S::encode);
-        self.encoded.extend(encoded.inspect(|record| self.size += record.size()));
+        self.size += self.encoded[kept..].iter().map(EncodedRecord::size).sum::<usize>();
         self.parked.0.push(reply);
     }
 
-    /// Applies the gathered records from index `from` on.
-    fn apply(&mut self, from: usize) -> Result<(), StateError> {
-        let offsets = self.base_offset + from as u64..;
-        let mut records = offsets.zip(&self.records[from..]);
-        records.try_for_each(|(offset, record)| self.ahead.apply(offset, record))
+    fn push(&mut self, record: S::Record) -> Result<(), StateError> {
+        let encoded = S::encode(&record);
+        let record = S::decode(&encoded)?;
+        self.ahead.apply_next(&record, &encoded)?;
+        self.records.push(record);
+        self.encoded.push(encoded);
+        Ok(())
+    }
+
+    /// Undoes all but the first `count` records.
+    fn truncate(&mut self, count: usize) {
+        self.records.truncate(count);
+        self.encoded.truncate(count);
+        self.ahead = self.base.clone();
+        for (record, encoded) in self.records.iter().zip(&self.encoded) {
+            let again = self.ahead.apply_next(record, encoded);
+            assert!(again.is_ok(), "records that were applied once cannot be applied again");
+        }
     }
 }

@@ -1,9 +1,9 @@
 //! The live state of one log, and its pending requests.
 
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::{collections::VecDeque, fmt};
 
-use super::gathering::{Handled, PROPOSAL_SIZE, Request, Waiting};
+use super::gathering::{Handled, Outcome, PROPOSAL_SIZE, Request, Waiting};
 use super::overlap::Overlap;
 use super::reads::{Reads, Responses};
 use super::snapshot::Snapshot;
@@ -13,18 +13,27 @@ use crate::planted::{PlantedBug, is_planted};
 /// Requests that may wait for their handler to run; further ones are refused as busy.
 pub const WAITING_REQUESTS: usize = 1024;
 
-struct InFlight {
+struct InFlight<S: StateMachine> {
     base_offset: u64,
-    record_count: usize,
+    records: Arc<[EncodedRecord]>,
+    /// Without it, the records are applied when they are decided, and the next proposal waits.
+    outcome: Option<Outcome<S>>,
     parked: Responses,
     /// Responses without records that were computed from its outcome. Its decision does not confirm
     /// the leadership for them, since it was proposed before their requests arrived.
     later_reads: Responses,
 }
 
-impl InFlight {
-    fn end(&self) -> u64 {
-        self.base_offset + self.record_count as u64
+impl<S: StateMachine> InFlight<S> {
+    fn new(base_offset: u64, records: Vec<EncodedRecord>) -> Self {
+        assert!(!records.is_empty(), "a proposal has records");
+        Self {
+            base_offset,
+            records: records.into(),
+            outcome: None,
+            parked: Responses::default(),
+            later_reads: Responses::default(),
+        }
     }
 }
 
@@ -50,9 +59,7 @@ pub struct StateLog<S: StateMachine> {
     applied: AppliedState<S>,
     leading: bool,
     waiting: VecDeque<Box<dyn Waiting<S>>>,
-    in_flight: VecDeque<InFlight>,
-    /// The state with all proposals in flight applied. Without it, the next waits for them.
-    ahead: Option<S>,
+    in_flight: VecDeque<InFlight<S>>,
     overlap: Overlap,
     /// Requests that another thread handles: how many, and where their result arrives.
     handling: Option<(usize, mpsc::Receiver<Handled<S>>)>,
@@ -74,7 +81,6 @@ impl<S: StateMachine> StateLog<S> {
             leading: false,
             waiting: VecDeque::new(),
             in_flight: VecDeque::new(),
-            ahead: None,
             overlap: Overlap::default(),
             handling: None,
             is_deferred: false,
@@ -94,7 +100,7 @@ impl<S: StateMachine> StateLog<S> {
     /// The same, for its checkpoints: what it says must not change.
     pub fn state_mut(&mut self) -> &mut S {
         // A copy would keep what a checkpoint is to free, for as long as proposals overlap.
-        self.ahead = None;
+        self.in_flight.iter_mut().for_each(|proposal| proposal.outcome = None);
         &mut self.applied.state
     }
 
@@ -170,7 +176,7 @@ impl<S: StateMachine> StateLog<S> {
     /// When requests stop waiting for what is in flight.
     #[must_use]
     pub fn next_timer_ms(&self) -> Option<u64> {
-        let waits = self.ahead.is_some() && !self.waiting.is_empty();
+        let waits = self.ahead().is_some() && !self.waiting.is_empty();
         self.overlap.due_ms().filter(|_| waits).into_iter().chain(self.reads.next_timer_ms()).min()
     }
 
@@ -191,7 +197,6 @@ impl<S: StateMachine> StateLog<S> {
         self.leading = false;
         self.handling = None;
         self.snapshot = None;
-        self.ahead = None;
         for in_flight in self.in_flight.drain(..) {
             in_flight.parked.finish(Err(NotDone::Unknown));
             in_flight.later_reads.finish(Err(NotDone::NotLeading));
@@ -204,7 +209,6 @@ impl<S: StateMachine> StateLog<S> {
 
     /// The proposal just polled was refused as a whole and will never be decided.
     pub fn handle_refused(&mut self, reason: NotDone) {
-        self.ahead = None;
         if let Some(in_flight) = self.in_flight.pop_back() {
             assert!(in_flight.later_reads.0.is_empty(), "a refusal follows the poll at once");
             let is_done = is_planted(PlantedBug::RefusedTakenForDone);
@@ -241,39 +245,38 @@ impl<S: StateMachine> StateLog<S> {
     /// A handler whose records contradict the state has a bug: its request fails as refused, the
     /// bug is logged, and the other requests go on.
     pub fn poll_proposal(&mut self) -> Option<Proposal> {
-        let (_, base_offset) = self.base()?;
+        self.base()?;
         // Requests and a snapshot take turns.
-        let (records, parked) = if std::mem::take(&mut self.snapshot_had_turn) {
+        let mut next = if std::mem::take(&mut self.snapshot_had_turn) {
             self.gather().or_else(|| self.next_of_snapshot())
         } else {
             self.next_of_snapshot().or_else(|| self.gather())
         }?;
-        assert!(!records.is_empty(), "a proposal has records");
-        let parked = match is_planted(PlantedBug::AnsweredBeforeDecided) {
-            true => {
-                parked.send();
-                Responses::default()
-            }
-            false => parked,
-        };
-        let later_reads = Responses::default();
-        let record_count = records.len();
-        self.in_flight.push_back(InFlight { base_offset, record_count, parked, later_reads });
-        Some(Proposal { base_offset, records })
+        if is_planted(PlantedBug::AnsweredBeforeDecided) {
+            std::mem::take(&mut next.parked).send();
+        }
+        let proposal = Proposal { base_offset: next.base_offset, records: next.records.clone() };
+        self.in_flight.push_back(next);
+        Some(proposal)
     }
 
-    /// The state and the offset that the next proposal follows, unless it has to wait.
-    fn base(&self) -> Option<(&S, u64)> {
-        let Some(last) = self.in_flight.back() else {
-            return Some((&self.applied.state, self.applied.end));
-        };
+    /// The state with all proposals in flight applied, if there are any and it is known.
+    fn ahead(&self) -> Option<&AppliedState<S>> {
+        Some(&self.in_flight.back()?.outcome.as_ref()?.applied)
+    }
+
+    /// The state that the next proposal follows, unless it has to wait.
+    fn base(&self) -> Option<&AppliedState<S>> {
+        if self.in_flight.is_empty() {
+            return Some(&self.applied);
+        }
         // A snapshot restates what is decided, so nothing may be in flight before its turn.
         let may_overlap = self.snapshot.is_none() && self.overlap.allows(self.in_flight.len());
-        self.ahead.as_ref().filter(|_| may_overlap).map(|ahead| (ahead, last.end()))
+        self.ahead().filter(|_| may_overlap)
     }
 
     /// The snapshot's next records, if one is being written.
-    fn next_of_snapshot(&mut self) -> Option<(Vec<EncodedRecord>, Responses)> {
+    fn next_of_snapshot(&mut self) -> Option<InFlight<S>> {
         let mut snapshot = self.snapshot.take_if(|_| self.handling.is_none())?;
         let records = match snapshot.next_records(&mut self.applied) {
             Ok(records) => records,
@@ -295,7 +298,7 @@ impl<S: StateMachine> StateLog<S> {
         }
         self.snapshot = Some(snapshot);
         self.snapshot_had_turn = true;
-        Some((records, Responses::default()))
+        Some(InFlight::new(self.applied.end, records))
     }
 
     /// While the state [is cold](StateMachine::is_cold): work for another thread that handles the
@@ -308,22 +311,20 @@ impl<S: StateMachine> StateLog<S> {
         let (applied, waiting) = (self.applied.clone(), std::mem::take(&mut self.waiting));
         let (sender, receiver) = mpsc::channel();
         self.handling = Some((waiting.len(), receiver));
-        Some(move || {
-            drop(sender.send(Handled::new(&applied.state, applied.end, PROPOSAL_SIZE, waiting)))
-        })
+        Some(move || drop(sender.send(Handled::new(&applied, PROPOSAL_SIZE, waiting))))
     }
 
     /// Handles the requests that wait.
-    fn gather(&mut self) -> Option<(Vec<EncodedRecord>, Responses)> {
+    fn gather(&mut self) -> Option<InFlight<S>> {
+        let base_offset = self.base()?.end;
         self.is_deferred = self.handling.is_some() || self.applied.state.is_cold();
         let mut handled = match &self.handling {
             Some((_, receiver)) => receiver.try_recv().ok()?,
             None if self.waiting.is_empty() || self.is_deferred => return None,
             None => {
                 let waiting = std::mem::take(&mut self.waiting);
-                let (base, base_offset) =
-                    self.base().unwrap_or_else(|| unreachable!("a proposal may be made"));
-                Handled::new(base, base_offset, S::PROPOSAL_SIZE, waiting)
+                let base = self.base().unwrap_or_else(|| unreachable!("a proposal may be made"));
+                Handled::new(base, S::PROPOSAL_SIZE, waiting)
             }
         };
         self.handling = None;
@@ -331,16 +332,17 @@ impl<S: StateMachine> StateLog<S> {
         self.waiting = std::mem::take(&mut handled.rest);
         let last = self.in_flight.back_mut();
         last.map_or(&mut self.reads.fresh, |it| &mut it.later_reads).0.append(&mut handled.reads);
-        let (records, parked) =
-            (std::mem::take(&mut handled.records), std::mem::take(&mut handled.parked));
-        if records.is_empty() {
-            assert!(parked.0.is_empty(), "a response is parked behind no record");
+        if handled.records.is_empty() {
+            assert!(handled.parked.0.is_empty(), "a response is parked behind no record");
             return None;
         }
-        // Another thread's copy may be older than the last use of `state_mut`.
-        self.ahead = handled.ahead.take().filter(|_| !self.is_deferred);
         self.overlap.handle_sent(handled.is_split);
-        Some((records, parked))
+        Some(InFlight {
+            // Another thread's copy may be older than the last use of `state_mut`.
+            outcome: handled.outcome.take().filter(|_| !self.is_deferred),
+            parked: std::mem::take(&mut handled.parked),
+            ..InFlight::new(base_offset, std::mem::take(&mut handled.records))
+        })
     }
 
     /// Passes what compaction has left empty, up to the next record.
@@ -359,16 +361,33 @@ impl<S: StateMachine> StateLog<S> {
         records: &[EncodedRecord],
     ) -> Result<Decided<S::Record>, StateError> {
         if let Some(mine) = self.in_flight.front()
-            && (mine.base_offset, mine.record_count) != (base_offset, records.len())
+            && (mine.base_offset != base_offset || *mine.records != *records)
         {
             return Err(format!(
                 "the decided batch at offset {base_offset} differs from the proposed one"
             )
             .into());
         }
-        if self.in_flight.len() == 1 {
-            self.ahead = None;
+        let records = match self.in_flight.front_mut().and_then(|mine| mine.outcome.take()) {
+            Some(Outcome { applied, records }) => {
+                self.applied = applied;
+                records
+            }
+            None => self.apply(base_offset, records)?,
+        };
+        let mut responses = Responses::default();
+        if let Some(mut mine) = self.in_flight.pop_front() {
+            self.reads.fresh.0.append(&mut mine.later_reads.0);
+            responses = mine.parked;
         }
+        Ok(Decided { records, responses })
+    }
+
+    fn apply(
+        &mut self,
+        base_offset: u64,
+        records: &[EncodedRecord],
+    ) -> Result<Vec<S::Record>, StateError> {
         // While there is a copy, each change copies a path through the state's maps.
         let before = S::CHECKPOINTING.is_none().then(|| self.applied.clone());
         let mut seen = Vec::with_capacity(records.len());
@@ -376,12 +395,7 @@ impl<S: StateMachine> StateLog<S> {
             before.into_iter().for_each(|before| self.applied = before);
             return Err(error);
         }
-        let mut responses = Responses::default();
-        if let Some(mut mine) = self.in_flight.pop_front() {
-            self.reads.fresh.0.append(&mut mine.later_reads.0);
-            responses = mine.parked;
-        }
-        Ok(Decided { records: seen, responses })
+        Ok(seen)
     }
 }
 

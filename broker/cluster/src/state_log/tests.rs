@@ -184,28 +184,53 @@ fn read_of_an_undecided_proposal_needs_its_decision_and_then_a_confirmation() {
 }
 
 #[test]
-fn rejection_or_a_checkpoint_makes_requests_wait_for_the_proposals_in_flight() {
-    for is_rejected in [true, false] {
-        let mut subject = Subject::leading();
-        subject.add("a", 1);
-        let first = subject.log.poll_proposal().unwrap();
-        subject.log.handle_time(OVERLAP_MS);
-        if is_rejected {
-            subject.add("a", 10);
-            assert!(subject.log.poll_proposal().is_some());
-            subject.log.handle_refused(NotDone::DiskFull);
-            assert_eq!(subject.answers(), ["a:DiskFull"]);
-        } else {
-            subject.log.state_mut();
-        }
-        subject.add("a", 100);
-        subject.log.handle_time(2 * OVERLAP_MS);
-        assert_eq!((subject.log.poll_proposal(), subject.log.next_timer_ms()), (None, None));
-        subject.decide(&first);
-        let second = subject.log.poll_proposal().unwrap();
-        subject.decide(&second);
-        assert_eq!(subject.answers(), ["a=1", "a=101"]);
+fn checkpoint_makes_requests_wait_for_the_proposals_in_flight_and_is_not_undone_by_them() {
+    let mut subject = Subject::leading();
+    subject.add("a", 1);
+    let first = subject.log.poll_proposal().unwrap();
+    subject.log.state_mut().values.insert("saved".into(), 1);
+    subject.add("a", 100);
+    subject.log.handle_time(2 * OVERLAP_MS);
+    assert_eq!((subject.log.poll_proposal(), subject.log.next_timer_ms()), (None, None));
+    subject.decide(&first);
+    let second = subject.log.poll_proposal().unwrap();
+    subject.decide(&second);
+    assert_eq!(subject.answers(), ["a=1", "a=101"]);
+    assert!(subject.log.state().values.contains_key("saved"));
+}
+
+#[test]
+fn proposal_after_a_rejected_one_follows_those_in_flight() {
+    let mut subject = Subject::leading();
+    subject.add("a", 1);
+    let first = subject.log.poll_proposal().unwrap();
+    subject.log.handle_time(OVERLAP_MS);
+    subject.add("a", 10);
+    assert!(subject.log.poll_proposal().is_some());
+    subject.log.handle_refused(NotDone::DiskFull);
+    assert_eq!(subject.answers(), ["a:DiskFull"]);
+    subject.add("a", 100);
+    subject.log.handle_time(2 * OVERLAP_MS);
+    let second = subject.log.poll_proposal().unwrap();
+    subject.decide(&first);
+    assert_eq!(subject.log.state().values["a"], 1);
+    subject.decide(&second);
+    assert_eq!(subject.answers(), ["a=1", "a=101"]);
+    assert_eq!(subject.log.end(), 2);
+}
+
+#[test]
+fn leader_has_the_state_and_the_log_size_of_a_replay() {
+    let mut subject = Subject::leading();
+    let mut replayed = AppliedState::<Map>::default();
+    for keys in [["a", "b"], ["b", "c"]] {
+        keys.into_iter().for_each(|key| subject.add(key, 7));
+        let proposal = subject.log.poll_proposal().unwrap();
+        subject.decide(&proposal);
+        replayed.apply(proposal.base_offset, &proposal.records, drop).unwrap();
     }
+    let live = subject.log.applied();
+    assert_eq!((live.state(), live.end, live.size), (replayed.state(), 4, replayed.size));
 }
 
 #[test]
@@ -377,13 +402,15 @@ fn invalid_decided_batches_are_errors_and_change_nothing() {
     log.submit(|_| (vec![("a".into(), 1)], ()), |_| {});
     assert!(log.poll_proposal().is_some());
     assert!(log.handle_decided(0, &[record("b", 1), record("b", 2)]).is_err());
+    assert!(log.handle_decided(0, &[record("a", 2)]).is_err());
+    assert_eq!(log.state(), &Map::default());
 }
 
 #[test]
 fn replay_skips_what_compaction_has_dropped() {
     let entries = [("a", 1), ("b", 1), ("a", 2), ("b", 2), ("c", 3), ("c", 4)];
     let records = entries.map(|(key, value)| Map::encode(&(key.to_owned(), value)));
-    let proposal = Proposal { base_offset: 0, records: records.to_vec() };
+    let proposal = Proposal { base_offset: 0, records: records.into() };
     let written = batches::encode(&proposal, 0).unwrap().to_bytes();
     let batch = synod_wire::batch::Batches::new(written).next().unwrap().unwrap();
     let left = batch.retain(1000, |record| (2..4).contains(&record.offset)).unwrap();
@@ -413,7 +440,7 @@ fn snapshot_is_written_only_when_most_of_the_log_is_obsolete() {
         }
         subject.log.keep_short();
         subject.log.poll_proposal().map(|proposal| {
-            let snapshot = proposal.records.clone();
+            let snapshot = proposal.records.to_vec();
             subject.decide(&proposal);
             assert_eq!(subject.log.poll_proposal(), None);
             (proposal.base_offset, snapshot.len())
@@ -524,14 +551,14 @@ proptest! {
                 },
                 Step::Decide => if let Some(proposal) = proposed.pop_front() {
                     subject.decide(&proposal);
-                    decided.extend(proposal.records);
+                    decided.extend_from_slice(&proposal.records);
                 },
                 Step::Wait => { now_ms += OVERLAP_MS; subject.log.handle_time(now_ms); }
                 Step::Lose { survives } => {
                     subject.log.handle_lost_leadership();
                     if let Some(proposal) = proposed.pop_front().filter(|_| survives) {
                         subject.decide(&proposal);
-                        decided.extend(proposal.records);
+                        decided.extend_from_slice(&proposal.records);
                     }
                     proposed.clear();
                 }

@@ -150,7 +150,7 @@ impl Lab {
     fn decide(&mut self) {
         let Some(proposal) = self.proposed.take() else { return };
         assert_eq!(proposal.base_offset, self.log.len() as u64);
-        self.log.extend(proposal.records.clone());
+        self.log.extend_from_slice(&proposal.records);
         self.coordinator
             .handle_decided(proposal.base_offset, &proposal.records)
             .expect("what was proposed can be applied");

@@ -67,7 +67,7 @@ impl Lab {
     fn step(&mut self) {
         while let Some(proposal) = self.coordinator.poll_proposal() {
             assert_eq!(proposal.base_offset, self.log.len() as u64);
-            self.log.extend(proposal.records.clone());
+            self.log.extend_from_slice(&proposal.records);
             let decided = self.coordinator.handle_decided(proposal.base_offset, &proposal.records);
             decided.expect("what was proposed can be applied");
         }

@@ -58,7 +58,7 @@ impl Leader {
         self.service.log_mut().reads_mut().confirm_now();
         let Some(proposal) = proposal else { return self.service.handle_answered() };
         self.service.handle_decided(proposal.base_offset, &proposal.records).unwrap();
-        self.decided.extend(proposal.records);
+        self.decided.extend_from_slice(&proposal.records);
         true
     }
 

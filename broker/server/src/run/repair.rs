@@ -212,7 +212,7 @@ impl Repair {
         let snapshot = image.parts().into_iter().flatten().flat_map(|part| part(image));
         let records: Vec<_> = snapshot.map(|record| MetadataImage::encode(&record)).collect();
         for records in records.chunks(BATCH_RECORDS) {
-            let proposal = Proposal { base_offset: log.end(), records: records.to_vec() };
+            let proposal = Proposal { base_offset: log.end(), records: records.into() };
             let mut batch = batches::encode(&proposal, 0)?;
             batch.stamp(log.end(), round);
             log.append(&[batch])?;

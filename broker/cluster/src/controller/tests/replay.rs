@@ -150,13 +150,13 @@ proptest! {
                     log.handle_lost_leadership();
                     if let Some(proposal) = proposed.take() {
                         log.handle_decided(proposal.base_offset, &proposal.records).unwrap().send();
-                        decided.extend(proposal.records);
+                        decided.extend_from_slice(&proposal.records);
                     }
                     log.handle_leading();
                 }
                 Action::Decide => if let Some(proposal) = proposed.take() {
                     log.handle_decided(proposal.base_offset, &proposal.records).unwrap().send();
-                    decided.extend(proposal.records);
+                    decided.extend_from_slice(&proposal.records);
                 },
                 _ => if let Some(request) = request(&action) {
                     request.submit(&mut log, &context, &reach);

@@ -76,7 +76,7 @@ fn failover_keeps_proposed_assignments_only_if_they_were_chosen() {
         if decided {
             // Chosen, but the old coordinator never hears of it.
             let proposal = lab.proposed.take().unwrap();
-            lab.log.extend(proposal.records);
+            lab.log.extend_from_slice(&proposal.records);
         }
         lab.deciding = true;
         lab.take_over();
@@ -122,7 +122,7 @@ fn failover_deletes_a_group_only_if_the_deletion_was_chosen() {
         let deleted = lab.ask(|reply| GroupRequest::Delete(vec!["g".into()], reply));
         if decided {
             let proposal = lab.proposed.take().unwrap();
-            lab.log.extend(proposal.records);
+            lab.log.extend_from_slice(&proposal.records);
         }
         lab.deciding = true;
         lab.take_over();

@@ -85,7 +85,7 @@ async fn produce(lease: &mut Lease<'_>, token: i64) -> Option<()> {
     }
     lease.mishap(15).await;
     let record = EncodedRecord { key: Some(LOCK.into()), value: Some(token.to_string().into()) };
-    let batch = encode(&Proposal { base_offset: 0, records: vec![record] }, 0).ok()?;
+    let batch = encode(&Proposal { base_offset: 0, records: [record].into() }, 0).ok()?;
     let item = AppendItem { claim: Some(claim), ..AppendItem::new(FENCED_KEY, batch) };
     let appended = client.send(broker, |reply| Sent::Append(item, reply)).await?.pop()?.ok()?;
     client.stage().told.tokens.insert(appended.base_offset, token);
