@@ -118,6 +118,12 @@ pub trait StateMachine: Clone + Default + Send + 'static {
     /// The bytes are no record, or one of a newer version.
     fn decode(record: &EncodedRecord) -> Result<Self::Record, StateError>;
 
+    /// Whether decoding would return this very record, which keeps no request's buffer in memory.
+    /// The leader then skips that step for its own proposals.
+    fn is_canonical(_: &Self::Record) -> bool {
+        false
+    }
+
     /// What a snapshot of this state has to write. `None`: there are none, since the log is
     /// compacted by key.
     ///

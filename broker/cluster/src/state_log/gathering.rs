@@ -137,7 +137,7 @@ impl<'a, S: StateMachine> Gathered<'a, S> {
 
     fn push(&mut self, record: S::Record) -> Result<(), StateError> {
         let encoded = S::encode(&record);
-        let record = S::decode(&encoded)?;
+        let record = if S::is_canonical(&record) { record } else { S::decode(&encoded)? };
         self.ahead.apply_next(&record, &encoded)?;
         self.records.push(record);
         self.encoded.push(encoded);

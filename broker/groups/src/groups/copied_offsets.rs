@@ -1,7 +1,5 @@
 //! Offsets that a mirror copies from its source. They never overwrite the group's local commits.
 
-use std::sync::Arc;
-
 use synod_cluster::metadata::MetadataImage;
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_log::key::PartitionKey;
@@ -50,16 +48,16 @@ impl Coordinator {
             let records = copy.offsets.iter().filter_map(|source| {
                 let partition = source.partition();
                 let offset = CommittedOffset { commit_ms, ..source.copy(copy.number) };
-                let is_newer = |known: &Arc<CommittedOffset>| match known.copy_number {
+                let is_newer = |known: &CommittedOffset| match known.copy_number {
                     0 => known.offset < offset.offset,
                     number => number < copy.number,
                 };
                 let known = facts.visible_offset(&image, &partition).map(|(_, it)| it);
                 let (group, is_newer) = (group.clone(), known.is_none_or(is_newer));
-                is_newer.then(|| GroupRecord::Committed { group, partition, offset: offset.into() })
+                is_newer.then(|| GroupRecord::Committed { group, partition, offset })
             });
             let mut records: Vec<_> = records.collect();
-            move_aside(state, &image, &mut records);
+            move_aside(&facts, &image, &mut records);
             match memory.admit_records(state, (&group, is_live), &records) {
                 Ok(()) => (records, CopyOutcome::Copied),
                 Err(error) => (Vec::new(), CopyOutcome::Failed(error.to_string())),

@@ -4,13 +4,11 @@
 //! whether clients see it. Offsets are keyed by the topic's name, so a commit for another topic of
 //! that name first moves the old offset *aside*, to the key `NAME/ID`.
 
-use std::sync::Arc;
-
 use synod_cluster::metadata::{MetadataImage, TopicId};
 use synod_wire::Str;
 
 use super::record::{CommittedOffset, GroupRecord, TopicPartition};
-use super::state::{GroupFacts, GroupsState};
+use super::state::GroupFacts;
 
 impl CommittedOffset {
     pub(super) fn topic(&self) -> TopicId {
@@ -41,7 +39,7 @@ impl GroupFacts {
         &self,
         image: &MetadataImage,
         at: &TopicPartition,
-    ) -> Option<(&TopicPartition, &Arc<CommittedOffset>)> {
+    ) -> Option<(&TopicPartition, &CommittedOffset)> {
         if at.topic.contains('/') {
             return None;
         }
@@ -53,7 +51,7 @@ impl GroupFacts {
     pub fn visible_offsets<'a>(
         &'a self,
         image: &'a MetadataImage,
-    ) -> impl Iterator<Item = (TopicPartition, &'a Arc<CommittedOffset>)> {
+    ) -> impl Iterator<Item = (TopicPartition, &'a CommittedOffset)> {
         self.offsets.iter().filter_map(|(key, offset)| {
             let at = TopicPartition { topic: key.topic_name(), partition: key.partition };
             (self.visible_offset(image, &at)?.0 == key).then_some((at, offset))
@@ -62,23 +60,25 @@ impl GroupFacts {
 }
 
 /// Adds the records that keep offsets of other topics which `records` overwrite, and that delete
-/// the offsets which they supersede.
+/// the offsets which they supersede. All are of the group with these `facts`.
 pub(super) fn move_aside(
-    state: &GroupsState,
+    facts: &GroupFacts,
     image: &MetadataImage,
     records: &mut Vec<GroupRecord>,
 ) {
+    if facts.offsets.is_empty() {
+        return;
+    }
     let mut added = Vec::new();
     for record in &*records {
         let GroupRecord::Committed { group, partition: at, offset } = record else { continue };
-        let Some(facts) = state.group(group) else { continue };
         let old = facts.offsets.get(at);
         if offset.topic_id.is_zero() || old.is_some_and(|it| it.topic_id == offset.topic_id) {
             continue;
         }
         if let Some(old) = old.filter(|it| image.stored_topic(it.topic()).is_some()) {
             // The encoding with an expiry has no topic id.
-            let offset = Arc::new(CommittedOffset { expire_ms: None, ..(**old).clone() });
+            let offset = CommittedOffset { expire_ms: None, ..old.clone() };
             let (group, partition) = (group.clone(), at.aside(old.topic()));
             added.push(GroupRecord::Committed { group, partition, offset });
         }

@@ -1,7 +1,5 @@
 //! Committing, fetching and deleting offsets.
 
-use std::sync::Arc;
-
 use synod_cluster::planted::{PlantedBug, is_planted};
 use synod_wire::Str;
 
@@ -14,6 +12,7 @@ use super::modern::GroupType;
 use super::offset_map::OffsetMap;
 use super::record::{CommittedOffset, GroupRecord, TopicPartition};
 use super::request::{Claim, Commit, EndTransaction, Fetch, Fetched, Forget, Reply};
+use super::state::GroupFacts;
 
 /// One outcome for each item of a request, in the request's order.
 type Outcomes = Vec<Result<(), GroupError>>;
@@ -31,18 +30,16 @@ impl Coordinator {
         let now_ms = self.context.stamp_ms;
         let expire_ms = commit.retention_ms.map(|retention| now_ms.saturating_add(retention));
         let longest = self.context.config.offset_metadata_size;
-        let (mut committed, mut outcomes) = (Vec::new(), Vec::with_capacity(commit.offsets.len()));
+        let mut outcomes = Vec::with_capacity(commit.offsets.len());
         let mut size = 0;
-        for (partition, offset) in commit.offsets.iter().cloned() {
+        for (partition, offset) in &commit.offsets {
             // Kafka counts characters as Java does.
             if offset.metadata.encode_utf16().count() > longest {
                 outcomes.push(Err(GroupError::RemarkTooLarge));
                 continue;
             }
-            size += record_size(&group, &partition, &offset);
+            size += record_size(&group, partition, offset);
             outcomes.push(Ok(()));
-            let offset = Arc::new(CommittedOffset { commit_ms: now_ms, expire_ms, ..offset });
-            committed.push((partition, offset));
         }
         if size > RECORDS_SIZE {
             reply.send(Err(GroupError::CommitTooLarge));
@@ -52,9 +49,12 @@ impl Coordinator {
         let image = self.modern.image.clone();
         self.context.submit(reply, move |state| {
             let facts = state.group(&group).cloned().unwrap_or_default();
-            let mut records = Vec::with_capacity(committed.len());
-            for (partition, offset) in committed {
+            let mut records = Vec::with_capacity(outcomes.len());
+            let valid = commit.offsets.iter().zip(&outcomes).filter(|(_, it)| it.is_ok());
+            for ((partition, offset), _) in valid {
                 let group = group.clone();
+                let partition = partition.clone();
+                let offset = CommittedOffset { commit_ms: now_ms, expire_ms, ..offset.clone() };
                 if let Some(producer_id) = commit.producer_id {
                     let offset = Some(offset);
                     records.push(GroupRecord::Pending { group, partition, producer_id, offset });
@@ -62,12 +62,13 @@ impl Coordinator {
                 }
                 // What comes later wins, whenever the transactions of the earlier ones end.
                 records.extend(facts.pending_of(&partition).map(|producer_id| {
-                    let (group, partition) = (group.clone(), partition.clone());
+                    let group = group.clone();
+                    let partition = partition.clone();
                     GroupRecord::Pending { group, partition, producer_id, offset: None }
                 }));
                 records.push(GroupRecord::Committed { group, partition, offset });
             }
-            move_aside(state, &image, &mut records);
+            move_aside(&facts, &image, &mut records);
             // Membership in a consumer group is checked in the order of the log.
             let checked = match &facts.modern {
                 _ if !is_modern => Ok(()),
@@ -88,26 +89,15 @@ impl Coordinator {
         end: EndTransaction,
         reply: Reply<Result<(), GroupError>>,
     ) {
-        let EndTransaction { producer_id, is_commit, marker } = end;
         let image = self.modern.image.clone();
         self.context.submit(reply, move |state| {
             let mut records = Vec::new();
-            for group in state.waiting_for(producer_id) {
-                let pending = state.group(group).and_then(|facts| facts.pending.get(&producer_id));
-                let offsets = pending.into_iter().flat_map(OffsetMap::iter);
-                for (partition, offset) in offsets.filter(|(_, it)| it.last_marker < marker) {
-                    let (group, partition) = (group.clone(), partition.clone());
-                    if is_commit {
-                        let (group, partition) = (group.clone(), partition.clone());
-                        let offset = CommittedOffset { last_marker: 0, ..(**offset).clone() };
-                        let offset = Arc::new(offset);
-                        records.push(GroupRecord::Committed { group, partition, offset });
-                    }
-                    let offset = None;
-                    records.push(GroupRecord::Pending { group, partition, producer_id, offset });
-                }
+            for group in state.waiting_for(end.producer_id) {
+                let Some(facts) = state.group(group) else { continue };
+                let mut of_group = end_pending(group, facts, &end);
+                move_aside(facts, &image, &mut of_group);
+                records.append(&mut of_group);
             }
-            move_aside(state, &image, &mut records);
             (records, ())
         });
     }
@@ -235,6 +225,29 @@ impl Coordinator {
             (records, outcomes)
         });
     }
+}
+
+/// The records that commit or drop the offsets of one group's transaction.
+fn end_pending(group: &Str, facts: &GroupFacts, end: &EndTransaction) -> Vec<GroupRecord> {
+    let EndTransaction { producer_id, is_commit, marker } = *end;
+    let offsets = facts.pending.get(&producer_id).into_iter().flat_map(OffsetMap::iter);
+    let mut records = Vec::new();
+    for (partition, offset) in offsets.filter(|(_, it)| it.last_marker < marker) {
+        if is_commit {
+            records.push(GroupRecord::Committed {
+                group: group.clone(),
+                partition: partition.clone(),
+                offset: CommittedOffset { last_marker: 0, ..offset.clone() },
+            });
+        }
+        records.push(GroupRecord::Pending {
+            group: group.clone(),
+            partition: partition.clone(),
+            producer_id,
+            offset: None,
+        });
+    }
+    records
 }
 
 /// Bytes that an offset's record takes, more or less.

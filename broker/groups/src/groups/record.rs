@@ -46,6 +46,16 @@ pub struct CommittedOffset {
     pub copy_number: u64,
 }
 
+impl CommittedOffset {
+    /// Whether its encoding keeps all of it.
+    pub(super) fn is_canonical(&self) -> bool {
+        self.expire_ms.is_none()
+            && self.leader_epoch.is_none_or(|epoch| epoch >= 0)
+            && (self.last_marker == 0 || self.copy_number == 0)
+            && i64::try_from(self.last_marker | self.copy_number).is_ok()
+    }
+}
+
 /// A classic group as of its generation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredGroup {
@@ -94,7 +104,7 @@ pub enum GroupRecord {
         /// Of what.
         partition: TopicPartition,
         /// The offset.
-        offset: Arc<CommittedOffset>,
+        offset: CommittedOffset,
     },
     /// A transaction brought an offset, which counts if that is committed.
     Pending {
@@ -105,7 +115,7 @@ pub enum GroupRecord {
         /// The transaction's producer.
         producer_id: i64,
         /// The offset; `None` when it does not wait any more.
-        offset: Option<Arc<CommittedOffset>>,
+        offset: Option<CommittedOffset>,
     },
     /// A group's committed offset is gone.
     Forgotten {
@@ -188,7 +198,7 @@ impl GroupRecord {
                 let partition = TopicPartition { topic, partition };
                 match value {
                     Some(value) => {
-                        let offset = Arc::new(committed(&OffsetCommitValue::decode(value)?));
+                        let offset = committed(&OffsetCommitValue::decode(value)?);
                         Self::Committed { group, partition, offset }
                     }
                     None => Self::Forgotten { group, partition },
@@ -198,7 +208,7 @@ impl GroupRecord {
                 let PendingOffsetKey { group, topic, partition, producer_id } = key;
                 let partition = TopicPartition { topic, partition };
                 let value = value.map(OffsetCommitValue::decode).transpose()?;
-                let offset = value.map(|value| Arc::new(committed(&value)));
+                let offset = value.map(|value| committed(&value));
                 Self::Pending { group, partition, producer_id, offset }
             }
             (OffsetsKey::Group(key), value) => {

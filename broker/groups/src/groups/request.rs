@@ -327,7 +327,7 @@ pub struct Fetched {
     /// Of what.
     pub partition: TopicPartition,
     /// The committed offset, if there is one.
-    pub offset: Option<Arc<CommittedOffset>>,
+    pub offset: Option<CommittedOffset>,
     /// An open transaction may commit another one.
     pub is_unstable: bool,
 }

@@ -1,7 +1,7 @@
 //! The replicated state of groups, which results from the coordinator's log.
 
+use std::borrow::Borrow;
 use std::collections::BTreeSet;
-use std::mem::take;
 use std::sync::Arc;
 
 use rpds::RedBlackTreeMapSync as Map;
@@ -61,7 +61,9 @@ impl GroupFacts {
 
     /// The producers whose transactions may commit an offset of a partition.
     pub fn pending_of(&self, partition: &TopicPartition) -> impl Iterator<Item = i64> {
-        let of = self.pending.iter().filter(move |(_, offsets)| offsets.contains_key(partition));
+        // An iterator of the map allocates even if it is empty, which `take` avoids.
+        let all = self.pending.iter().take(self.pending.size());
+        let of = all.filter(move |(_, offsets)| offsets.contains_key(partition));
         of.map(|(producer_id, _)| *producer_id)
     }
 
@@ -70,11 +72,16 @@ impl GroupFacts {
         &mut self,
         producer_id: i64,
         at: &TopicPartition,
-        offset: Option<Arc<CommittedOffset>>,
-    ) -> Option<Arc<CommittedOffset>> {
-        let mut offsets = self.pending.get_mut(&producer_id).map(take).unwrap_or_default();
+        offset: Option<CommittedOffset>,
+    ) -> Option<CommittedOffset> {
+        let Some(offsets) = self.pending.get_mut(&producer_id) else {
+            self.pending.insert_mut(producer_id, OffsetMap::default());
+            return self.set_pending(producer_id, at, offset);
+        };
         let old = offsets.set(at, offset);
-        set(&mut self.pending, producer_id, Some(offsets).filter(|it| !it.is_empty()));
+        if offsets.is_empty() {
+            self.pending.remove_mut(&producer_id);
+        }
         old
     }
 }
@@ -133,12 +140,7 @@ impl GroupsState {
         }
     }
 
-    fn set_offset(
-        &mut self,
-        group: &Str,
-        at: &TopicPartition,
-        offset: Option<&Arc<CommittedOffset>>,
-    ) {
+    fn set_offset(&mut self, group: &Str, at: &TopicPartition, offset: Option<&CommittedOffset>) {
         let size_of = |offset: &_| Size::of_offset(at, offset);
         self.change(group, offset, size_of, |facts, offset| facts.offsets.set(at, offset));
     }
@@ -151,24 +153,24 @@ impl GroupsState {
 
     /// Replaces one part of a group, such as an offset. `replace` returns the old part, and
     /// `size_of` measures parts. Of a group with nothing left, nothing is kept.
-    fn change<T>(
+    fn change<T, Part: Borrow<T> + Clone>(
         &mut self,
         group: &Str,
-        part: Option<&Arc<T>>,
+        part: Option<&Part>,
         size_of: impl Fn(&T) -> Size,
-        replace: impl FnOnce(&mut GroupFacts, Option<Arc<T>>) -> Option<Arc<T>>,
+        replace: impl FnOnce(&mut GroupFacts, Option<Part>) -> Option<Part>,
     ) {
-        if !self.groups.contains_key(group) {
+        // In place, only the first change after a copy of the state copies its path.
+        let Some(facts) = self.groups.get_mut(group).map(Arc::make_mut) else {
             let size = Size::of_group(group);
             self.groups
                 .insert_mut(group.clone(), Arc::new(GroupFacts { size, ..Default::default() }));
             self.size = self.size + size;
-        }
-        // In place, only the first change after a copy of the state copies its path.
-        let Some(facts) = self.groups.get_mut(group).map(Arc::make_mut) else { return };
+            return self.change(group, part, size_of, replace);
+        };
         let old = replace(facts, part.cloned());
         let [new, old] =
-            [part, old.as_ref()].map(|it| it.map(|it| size_of(it)).unwrap_or_default());
+            [part, old.as_ref()].map(|it| it.map(|it| size_of(it.borrow())).unwrap_or_default());
         facts.size = facts.size + new - old;
         self.size = self.size + new - old;
         if facts.size == Size::of_group(group) {
@@ -189,10 +191,16 @@ impl StateMachine for GroupsState {
             }
             GroupRecord::Pending { group, partition, producer_id, offset } => {
                 let size_of = |offset: &_| Size::of_pending(partition, offset);
+                let mut is_first_or_last = false;
                 self.change(group, offset.as_ref(), size_of, |facts, offset| {
-                    facts.set_pending(*producer_id, partition, offset)
+                    let count = facts.pending.size();
+                    let old = facts.set_pending(*producer_id, partition, offset);
+                    is_first_or_last = facts.pending.size() != count;
+                    old
                 });
-                self.note_waiting(*producer_id, group);
+                if is_first_or_last {
+                    self.note_waiting(*producer_id, group);
+                }
             }
             GroupRecord::Forgotten { group, partition } => self.set_offset(group, partition, None),
             GroupRecord::Group { group, stored } => {
@@ -233,5 +241,18 @@ impl StateMachine for GroupsState {
 
     fn decode(record: &EncodedRecord) -> Result<GroupRecord, StateError> {
         GroupRecord::decode(record)
+    }
+
+    fn is_canonical(record: &GroupRecord) -> bool {
+        let is_canonical = match record {
+            GroupRecord::Committed { offset, .. } => offset.is_canonical(),
+            GroupRecord::Pending { offset, .. } => offset.iter().all(CommittedOffset::is_canonical),
+            _ => false,
+        };
+        debug_assert!(
+            !is_canonical || Self::decode(&Self::encode(record)).is_ok_and(|it| it == *record),
+            "the encoding changes {record:?}"
+        );
+        is_canonical
     }
 }

@@ -116,11 +116,7 @@ impl World {
             && let Ok(Ok(fetched)) = response.try_recv()
         {
             let limit = self.invariants.decided.end(key_of(0)).min(clients.source_offset);
-            check_offset(
-                fetched.first().and_then(|it| it.offset.as_deref()),
-                limit,
-                had_committed,
-            )?;
+            check_offset(fetched.first().and_then(|it| it.offset.as_ref()), limit, had_committed)?;
         }
         let committed = clients.commit.take().and_then(|it| it.try_recv().ok());
         clients.has_committed |= committed == Some(Ok(vec![Ok(())]));
