@@ -58,10 +58,11 @@ pub(crate) async fn handle(
     }
     let topics = request.topics.into_iter().filter(|topic| !topic.partitions.is_empty());
     let topics = topics.map(|topic| {
+        let check = rights.checker(&topic.name);
         let partitions = topic.partitions.iter().map(|partition| {
             let checked = match by_id && topic.name.is_empty() {
                 true => Err(ErrorCode::UNKNOWN_TOPIC_ID),
-                false => rights.check(&topic.name, partition.partition_index),
+                false => check(partition.partition_index),
             };
             let error_code = match (allowed.and(checked), &mut outcomes) {
                 (Err(code), _) | (_, &mut Err(code)) => code,
@@ -87,8 +88,10 @@ fn offsets(
     for topic in topics {
         let name = topic.name.clone();
         let topic_id = rights.image.topic_id(&name).map_or(Uuid::default(), |id| Uuid(id.bytes()));
+        let check = rights.checker(&name);
+        offsets.reserve(topic.partitions.len());
         for partition in &topic.partitions {
-            if rights.check(&name, partition.partition_index).is_err() {
+            if check(partition.partition_index).is_err() {
                 continue;
             }
             let key = TopicPartition { topic: name.clone(), partition: partition.partition_index };

@@ -103,13 +103,12 @@ async fn fetch(
         return OffsetFetchResponseGroup { group_id, topics: Vec::new(), error_code };
     }
     let partitions = topics.as_ref().map(|topics| {
-        let all = topics.iter().flat_map(|topic| {
-            let name = topic.name.clone();
-            let partition =
-                move |index: &i32| TopicPartition { topic: name.clone(), partition: *index };
-            topic.partition_indexes.iter().map(partition)
-        });
-        all.collect()
+        let mut all = Vec::new();
+        for topic in topics {
+            let of_topic = |&partition| TopicPartition { topic: topic.name.clone(), partition };
+            all.extend(topic.partition_indexes.iter().map(of_topic));
+        }
+        all
     });
     // Tools send neither.
     let member = (member_id.is_some() || member_epoch >= 0)
@@ -119,7 +118,7 @@ async fn fetch(
     let (topics, error_code) = match asked {
         Ok(mut fetched) => {
             fetched.iter_mut().for_each(|it| it.is_unstable &= require_stable);
-            (by_topic(context, topics, fetched), ErrorCode::NONE)
+            (by_topic(context, topics, &fetched), ErrorCode::NONE)
         }
         Err(error_code) => (Vec::new(), error_code),
     };
@@ -130,9 +129,9 @@ async fn fetch(
 fn by_topic(
     context: &Context,
     topics: Option<Vec<OffsetFetchRequestTopics>>,
-    fetched: Vec<Fetched>,
+    fetched: &[Fetched],
 ) -> Vec<OffsetFetchResponseTopics> {
-    let mut fetched = fetched.into_iter().peekable();
+    let mut fetched = fetched.iter();
     let Some(topics) = topics else {
         let mut topics: Vec<OffsetFetchResponseTopics> = Vec::new();
         for one in fetched {
@@ -141,22 +140,16 @@ fn by_topic(
                 topics.push(OffsetFetchResponseTopics { name, ..Default::default() });
             }
             if let Some(topic) = topics.last_mut() {
-                topic.partitions.push(partition(one));
+                topic.partitions.push(partition(one, Uuid::default()));
             }
         }
         topics.retain(|topic| context.may(Topic, &topic.name));
         return topics;
     };
     let topics = topics.into_iter().map(|topic| {
-        // Who asks by id does not mean an earlier topic of the same name.
         let id = topic.topic_id;
-        let is_other = |known: Uuid| !id.is_zero() && !known.is_zero() && known != id;
         let partitions = fetched.by_ref().take(topic.partition_indexes.len());
-        let partitions = partitions.map(|mut one| {
-            one.offset = one.offset.filter(|offset| !is_other(offset.topic_id));
-            partition(one)
-        });
-        let partitions = partitions.collect();
+        let partitions = partitions.map(|one| partition(one, id)).collect();
         match context.check(Topic, &topic.name) {
             Ok(()) => OffsetFetchResponseTopics { name: topic.name, topic_id: id, partitions },
             Err(code) => failed(topic, code),
@@ -165,14 +158,16 @@ fn by_topic(
     topics.collect()
 }
 
-fn partition(fetched: Fetched) -> OffsetFetchResponsePartitions {
+/// A request with a topic id does not mean an earlier topic of the same name.
+fn partition(fetched: &Fetched, id: Uuid) -> OffsetFetchResponsePartitions {
+    let is_other = |known: Uuid| !id.is_zero() && !known.is_zero() && known != id;
     let partition_index = fetched.partition.partition;
     let none = OffsetFetchResponsePartitions {
         partition_index,
         committed_offset: -1,
         ..OffsetFetchResponsePartitions::default()
     };
-    match fetched.offset {
+    match fetched.offset.as_ref().filter(|offset| !is_other(offset.topic_id)) {
         _ if fetched.is_unstable => {
             OffsetFetchResponsePartitions { error_code: ErrorCode::UNSTABLE_OFFSET_COMMIT, ..none }
         }

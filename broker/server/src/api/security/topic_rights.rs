@@ -30,10 +30,19 @@ impl TopicRights {
     /// Checks a partition of one of those topics. Who may not use it does not hear whether it
     /// exists.
     pub(crate) fn check(&self, topic: &str, partition: i32) -> Result<(), ErrorCode> {
-        if self.denied.contains(topic) {
-            return Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+        self.checker(topic)(partition)
+    }
+
+    /// [`TopicRights::check`] for many partitions of one topic.
+    pub(crate) fn checker(&self, name: &str) -> impl Fn(i32) -> Result<(), ErrorCode> + use<'_> {
+        let is_denied = self.denied.contains(name);
+        let topic = self.image.topic(name);
+        move |partition| {
+            if is_denied {
+                return Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+            }
+            let found = topic.and_then(|it| it.partition(partition.try_into().ok()?));
+            found.map(drop).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
         }
-        let found = self.image.topic(topic).and_then(|it| it.partition(partition.try_into().ok()?));
-        found.map(drop).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
     }
 }

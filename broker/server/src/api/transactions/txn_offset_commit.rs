@@ -36,9 +36,10 @@ pub(crate) async fn handle(
         Err(code) => Err(code),
     };
     let topics = request.topics.into_iter().map(|topic| {
+        let check = rights.checker(&topic.name);
         let partitions = topic.partitions.iter().map(|partition| {
             let partition_index = partition.partition_index;
-            let checked = allowed.and(rights.check(&topic.name, partition_index));
+            let checked = allowed.and(check(partition_index));
             let error_code = match (checked, &mut outcomes) {
                 (Err(code), _) | (_, &mut Err(code)) => code,
                 (_, Ok(outcomes)) => outcomes.next().unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR),
@@ -114,8 +115,8 @@ fn offsets_of(
 ) -> Vec<(TopicPartition, CommittedOffset)> {
     let name = topic.name.clone();
     let topic_id = rights.image.topic_id(&name).map_or(Uuid::default(), |id| Uuid(id.bytes()));
-    let known =
-        topic.partitions.iter().filter(|it| rights.check(&name, it.partition_index).is_ok());
+    let check = rights.checker(&name);
+    let known = topic.partitions.iter().filter(|it| check(it.partition_index).is_ok());
     let offsets = known.map(|it| {
         let key = TopicPartition { topic: name.clone(), partition: it.partition_index };
         let offset = CommittedOffset {
