@@ -9,8 +9,8 @@ pub const DEFAULT_REPLICAS: usize = 3;
 pub const FETCH_SESSIONS: usize = 1000;
 
 /// The [operation size](synod_log::MIN_OPERATION_SIZE) of a device that has bandwidth to spare, and
-/// so the largest sync that uses the WAL. Kafka's Java client has this much in flight to one
-/// partition.
+/// so the largest sync of a replicated partition that uses the WAL. Kafka's Java client has this
+/// much in flight to one partition.
 pub const WAL_APPEND_MAX_SIZE: u32 = 80 << 10;
 
 /// Capacity, in batches, that a shard's append queue keeps between turns.

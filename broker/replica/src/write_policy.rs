@@ -17,7 +17,7 @@ pub enum Bottleneck {
 }
 
 impl Bottleneck {
-    /// The one rule for the size of a sync: whether its bytes cost no more than one operation.
+    /// The rule for the size of a sync: whether its bytes cost no more than one operation.
     pub fn is_small(self, size: u64) -> bool {
         let operation_size = match self {
             Bottleneck::Bandwidth { operation_size } => operation_size,
@@ -25,6 +25,12 @@ impl Bottleneck {
         };
         size <= operation_size.min(WAL_APPEND_MAX_SIZE.into())
     }
+}
+
+/// The most bytes of one sync that use the WAL. Without the WAL, the only copy of a partition waits
+/// for three operations in a row: those of its batches, its file's size and its durability mark.
+pub(crate) fn wal_append_size(operation_size: u32, is_sole_copy: bool) -> u32 {
+    if is_sole_copy { 3 * operation_size } else { operation_size }
 }
 
 /// How a log's new batches become durable.

@@ -274,9 +274,9 @@ impl Shard {
                 }
                 return Ok(());
             }
+            open.set_marks(marks(entry));
             open.configure(self.configs.topic.get(&image, topic), &self.configs.broker);
             self.attachments.follow(open.view());
-            open.set_marks(marks(entry));
             self.assign_leader(key, entry)?;
             self.follow_copying(key, entry);
         } else if is_hosted && self.reconciler.may_open(key) {

@@ -21,6 +21,7 @@ use synod_paxos::{NodeId, ReplicaConfig};
 use super::durability::Marks;
 use super::durability::change::Change;
 use super::{Effects, EndReason, OnDemand, Partition, PartitionError, RemoteTier};
+use crate::write_policy::wal_append_size;
 
 /// Number of attempts to read a log's first batch.
 const READ_TRIES: usize = 3;
@@ -51,7 +52,10 @@ impl Partition {
     /// Passes the topic's current settings on to the parts that keep a copy.
     pub fn apply_config(&mut self, broker: &Config) {
         let config = self.view.config();
-        self.log.set_config(log_config(&config, broker));
+        let mut log = log_config(&config, broker);
+        let is_sole_copy = self.durability.marks == Marks::BeforeAnswers;
+        log.carry_max_size = wal_append_size(log.carry_max_size, is_sole_copy);
+        self.log.set_config(log);
         self.in_sync.configure(&config);
     }
 
@@ -105,7 +109,8 @@ impl Partition {
         self.advance_start(start)
     }
 
-    /// Changes when writes count as durable. Writes that were reported as durable remain so.
+    /// Changes when writes count as durable. Writes that were reported as durable remain so. The
+    /// next [`Partition::apply_config`] adapts the use of the WAL.
     pub fn set_marks(&mut self, marks: Marks) {
         self.durability.marks = marks;
     }

@@ -167,6 +167,23 @@ fn closing_fails_pending_appends_with_an_unknown_outcome() {
 }
 
 #[test]
+fn only_copy_uses_the_wal_for_larger_syncs_than_a_replicated_partition() {
+    let is_eligible = |marks, size: usize| {
+        let mut harness = Harness::ready();
+        harness.append(plain(&["first"]), Acks::All);
+        harness.quiesce();
+        harness.partition.set_marks(marks);
+        let config = TopicConfig { segment_size: 1 << 30, ..topic_config() };
+        harness.partition.configure(shared(config), &Config::default());
+        harness.append(plain(&[&"x".repeat(size)]), Acks::All);
+        harness.effects.syncs.pop().expect("a sync").1.is_wal_eligible()
+    };
+    let sizes = [70 << 10, 230 << 10, 250 << 10];
+    assert_eq!(sizes.map(|size| is_eligible(Marks::BeforeAnswers, size)), [true, true, false]);
+    assert_eq!(sizes.map(|size| is_eligible(Marks::Lazy, size)), [true, false, false]);
+}
+
+#[test]
 fn wall_clock_jump_does_not_expire_producers() {
     let mut harness = Harness::ready();
     let mut first = harness.append(sequenced(0, &["a"]), Acks::All);
