@@ -64,9 +64,12 @@ impl Effort {
     /// Maximum received and decompressed sizes of a batch that arrives in `codec` and is stored in
     /// `wanted`.
     fn sizes(self, codec: u8, wanted: u8) -> (usize, usize) {
+        let is_quick =
+            [Compression::Lz4, Compression::Snappy].map(Compression::id).contains(&codec);
         match self {
             Effort::Full => (usize::MAX, DECOMPRESSED_SIZE),
             Effort::Brief if codec != wanted => (32 << 10, 32 << 10),
+            Effort::Brief if is_quick => (128 << 10, 512 << 10),
             Effort::Brief if codec != 0 => (32 << 10, 256 << 10),
             Effort::Brief => (2 << 20, 2 << 20),
         }
@@ -415,12 +418,14 @@ mod tests {
 
     #[test]
     fn brief_validation_defers_batches_that_are_slow_to_check() {
-        use Compression::{Gzip, None as Plain, Zstd};
+        use Compression::{Gzip, Lz4, None as Plain, Zstd};
         assert!(is_brief(1024 * KIB, Plain, None), "a typical batch");
         assert!(!is_brief(39_000 * KIB, Plain, None), "slow to parse");
         assert!(is_brief(16 * KIB, Plain, Some(Gzip)));
         assert!(!is_brief(1024 * KIB, Plain, Some(Gzip)), "slow to compress");
         assert!(is_brief(200 * KIB, Zstd, None));
+        assert!(is_brief(400 * KIB, Lz4, None) && !is_brief(400 * KIB, Zstd, None));
+        assert!(!is_brief(1024 * KIB, Lz4, None));
         assert!(!is_brief(39_000 * KIB, Zstd, None), "small, but slow to decompress");
         assert!(!is_brief(200 * KIB, Zstd, Some(Gzip)), "slow to recompress");
     }
