@@ -1,5 +1,6 @@
 //! Reading batches of one segment through its map.
 
+use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -47,6 +48,8 @@ pub(crate) struct Reader<'a> {
     position: u64,
     window: Bytes,
     window_position: u64,
+    /// Each window is loaded into the page cache before it is read.
+    is_loading: bool,
 }
 
 impl<'a> Reader<'a> {
@@ -84,7 +87,13 @@ impl<'a> Reader<'a> {
             position,
             window: Bytes::new(),
             window_position: position,
+            is_loading: false,
         })
+    }
+
+    /// Makes it wait for the device, and fail on a bad sector instead of raising a signal.
+    pub(crate) fn loading(self) -> Self {
+        Self { is_loading: true, ..self }
     }
 
     /// The next batch that ends after the wanted offset and not beyond `end`.
@@ -187,7 +196,7 @@ impl<'a> Reader<'a> {
         let range = self.position..self.window_end(size);
         let held = self.window_position + self.window.len() as u64;
         if range.end > held
-            && let Ok(window) = self.file.read(range)
+            && let Ok(window) = self.read_window(range)
         {
             self.window = window;
             self.window_position = self.position;
@@ -237,10 +246,17 @@ impl<'a> Reader<'a> {
     fn move_window(&mut self, wanted: Range<u64>) -> LogResult<()> {
         let range = wanted.start..self.window_end(WINDOW_SIZE).max(wanted.end);
         // The end of a window may be corrupt where its beginning is not.
-        let read = self.file.read(range).or_else(|_| self.file.read(wanted.clone()));
+        let read = self.read_window(range).or_else(|_| self.read_window(wanted.clone()));
         self.window = read.map_err(|_| self.corrupt(Corruption::Unreadable))?;
         self.window_position = wanted.start;
         Ok(())
+    }
+
+    fn read_window(&self, range: Range<u64>) -> io::Result<Bytes> {
+        if self.is_loading && !self.file.is_resident(range.clone()) {
+            self.file.load(range.clone())?;
+        }
+        self.file.read(range)
     }
 
     /// Verifies the checksum and the leader epoch of the batch at the position. The base offset was

@@ -315,6 +315,22 @@ impl LogView {
         })
     }
 
+    /// The batch that contains `offset`, for a thread that may wait for the device. It takes one
+    /// search of the index, where [`LogView::load`] and [`LogView::read`] take three.
+    ///
+    /// # Errors
+    /// As [`LogView::read`].
+    pub fn load_batch(&self, offset: u64) -> LogResult<Option<Bytes>> {
+        self.retry(|| {
+            let end = self.end();
+            self.check_range(offset, end)?;
+            let segments = self.shared.segments();
+            let segment = segments_from(&segments, offset).next().filter(|it| it.base() <= offset);
+            let Some(segment) = segment else { return Ok(None) };
+            Reader::at(segment, offset)?.loading().find(&self.shared.epochs(), end, |_| true)
+        })
+    }
+
     /// Continues a [read](LogView::read) with the batches of one segment.
     fn extend(
         &self,

@@ -17,7 +17,7 @@ use super::check::check;
 use super::effort::Effort;
 use super::expiry::Expiry;
 use super::keys::Garbage;
-use super::limits::{LONG_READ_KEYS, POLL_MS, TXN_READ_KEYS};
+use super::limits::{POLL_MS, TXN_READ_KEYS};
 use super::range::range;
 use super::record::{Place, Record, Restore};
 use super::txn::Draft;
@@ -143,7 +143,7 @@ impl KvService {
         match brief {
             Err(error) if error == Error::TOO_MANY_KEYS => {
                 let store = store.clone();
-                Outcome::Long(Box::new(move || answer(read(&store, Effort::new(LONG_READ_KEYS)))))
+                Outcome::Long(Box::new(move || answer(read(&store, Effort::long()))))
             }
             result => Outcome::Ready(answer(result)),
         }

@@ -212,6 +212,25 @@ fn unreadable_sector_is_reported_to_readers_as_corruption() {
     assert_eq!(found_range(&log).start, 20);
 }
 
+#[test]
+fn loading_a_batch_returns_what_a_read_does_and_reports_the_same_corruption() {
+    let (simulated, mut log) = filled();
+    let first = Path::new("/p/00000000000000000000.log");
+    simulated.flip_bit(first, 500, 3).expect("flipped");
+    simulated.set_unreadable(first, 2700..2701).expect("set");
+    let view = log.view();
+    for offset in [0, 9, 20] {
+        assert!(matches!(view.load_batch(offset), Err(LogError::Corrupt { .. })), "{offset}");
+    }
+    log.tick(0);
+    assert!(log.corrupt().iter().any(|offsets| offsets.start == 0));
+    for offset in (10..20).chain(200..=view.end()) {
+        let mut read = view.read(offset, 0, true, view.end()).expect("intact");
+        assert_eq!(view.load_batch(offset).expect("intact"), read.batches.pop(), "{offset}");
+    }
+    assert!(matches!(view.load_batch(view.end() + 1), Err(LogError::OutOfRange { .. })));
+}
+
 /// The leader sets the epoch after the producer has computed the checksum.
 #[test]
 fn a_changed_leader_epoch_is_corruption_although_no_checksum_covers_it() {
