@@ -3,7 +3,7 @@
 name: synod-cluster
 
 x-broker: &broker
-  image: synod:0.4.0
+  image: synod:0.5.0
   # The image is loaded from a file. An image of this name in a registry is not Synod's.
   pull_policy: never
   restart: unless-stopped

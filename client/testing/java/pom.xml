@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>synod</groupId>
   <artifactId>synod-junit</artifactId>
-  <version>0.4.0</version>
+  <version>0.5.0</version>
   <description>A throwaway Synod cluster for JUnit, with faults on request</description>
 
   <properties>

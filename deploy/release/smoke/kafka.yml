@@ -1,6 +1,6 @@
 # A cluster as it is usually written for apache/kafka. Only the image differs.
 x-broker: &broker
-  image: synod:0.4.0
+  image: synod:0.5.0
 
 x-environment: &environment
   CLUSTER_ID: 4L6g3nShT-eMCtK--X86sw
