@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::{CommandError, CommandLine, CommandOutput, Effect};
 
 use crate::request::{Params, Request, link};
@@ -22,8 +22,8 @@ pub(crate) struct Action {
     title: String,
     pub(crate) command: CommandLine,
     warning: Option<String>,
-    preview: Option<Markup>,
-    show_plan: Option<fn(&Request, &CommandOutput) -> Markup>,
+    preview: Option<Html>,
+    show_plan: Option<fn(&Request, &CommandOutput) -> Html>,
     /// Whether the cluster goes on working after the command has returned.
     continues: bool,
 }
@@ -42,13 +42,13 @@ impl Action {
     }
 
     /// Asks first, and shows what will change.
-    pub(crate) fn preview(mut self, preview: Markup) -> Self {
+    pub(crate) fn preview(mut self, preview: Html) -> Self {
         self.preview = Some(preview);
         self
     }
 
     /// Shows the details of the command's plan, which is its report.
-    pub(crate) fn show_plan(mut self, show: fn(&Request, &CommandOutput) -> Markup) -> Self {
+    pub(crate) fn show_plan(mut self, show: fn(&Request, &CommandOutput) -> Html) -> Self {
         self.show_plan = Some(show);
         self
     }
@@ -166,11 +166,11 @@ fn in_words_of_form(message: &str, form: &Params) -> String {
 /// Results of actions, each of which is shown once on the page that its action leads to. A link has
 /// only a random id, so no link can make the console say something.
 #[derive(Default)]
-pub(crate) struct Notices(RefCell<VecDeque<(String, Markup)>>);
+pub(crate) struct Notices(RefCell<VecDeque<(String, Html)>>);
 
 impl Notices {
     /// Sends the browser to `next`, which shows the notice.
-    pub(crate) fn redirect(&self, next: String, notice: Markup) -> Result<Response, Problem> {
+    pub(crate) fn redirect(&self, next: String, notice: Html) -> Result<Response, Problem> {
         let id = random_token()?;
         let target = match next.contains('?') {
             true => format!("{next}&notice={id}"),
@@ -182,7 +182,7 @@ impl Notices {
         Ok(Response::redirect(target))
     }
 
-    pub(crate) fn take(&self, id: &str) -> Option<Markup> {
+    pub(crate) fn take(&self, id: &str) -> Option<Html> {
         let mut notices = self.0.borrow_mut();
         let index = notices.iter().position(|notice| notice.0 == id)?;
         notices.remove(index).map(|notice| notice.1)

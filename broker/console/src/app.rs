@@ -227,8 +227,9 @@ fn updates(handler: Handler, request: Request, first: Result<Response, Problem>)
                     Ok(Payload::Content(_)) => return None,
                     Err(problem) => ui::failed_update(&problem),
                 };
-                if markup.0 != sent {
-                    return Some((Event::new("page", &markup.0), (None, markup.0, interval)));
+                let markup = markup.into_string();
+                if markup != sent {
+                    return Some((Event::new("page", &markup), (None, markup, interval)));
                 }
             }
         }
@@ -297,7 +298,7 @@ fn finish(response: Response, request: &Request) -> hyper::Response<Content> {
         Payload::Content(content) => content,
         Payload::Page(page) => {
             headers.push(("content-type", "text/html; charset=utf-8".into()));
-            Content::Whole(page.render(request).0.into())
+            Content::Whole(page.render(request).into_string().into())
         }
     });
     *finished.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY);

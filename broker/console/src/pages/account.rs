@@ -1,6 +1,6 @@
 //! The principals of the user who is logged in.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_client::wire::security::UNKNOWN_GROUPS;
 
 use crate::request::{Request, link};
@@ -27,6 +27,6 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     Ok(Page::new("account", "Account", ui::card("", facts)).into())
 }
 
-fn acls_link(principal: &str) -> Markup {
+fn acls_link(principal: &str) -> Html {
     html! { a href=(link("acls", &[("principal", principal)])) { (ui::text(principal)) } }
 }

@@ -1,6 +1,6 @@
 //! ACLs.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use serde_json::json;
 use synod_cli::CommandLine;
@@ -108,7 +108,7 @@ fn row(request: &Request, acl: &Acl) -> Vec<Cell> {
     ]
 }
 
-fn fields(principal: Option<&str>, topic: Option<&str>) -> Markup {
+fn fields(principal: Option<&str>, topic: Option<&str>) -> Html {
     html! {
         (Field::new("principal", "Principal")
             .value(principal.unwrap_or_default())

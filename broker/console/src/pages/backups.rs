@@ -1,6 +1,6 @@
 //! Backups, restores and tiered topics.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::CommandLine;
 use synod_client::wire::backup::{ArchiveStatus, BackupInfo, JobState, JobStatus};
 
@@ -73,7 +73,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     Ok(page.tools(tools).live(if is_running { 2 } else { 30 }).into())
 }
 
-fn latest_job(request: &Request, job: &JobStatus) -> Markup {
+fn latest_job(request: &Request, job: &JobStatus) -> Html {
     let (tone, state) = match job.state {
         JobState::Running if job.problem.is_some() => (Tone::Warning, "is retrying"),
         JobState::Running => (Tone::Neutral, "is running"),
@@ -95,7 +95,7 @@ fn latest_job(request: &Request, job: &JobStatus) -> Markup {
     )
 }
 
-fn backups(request: &Request, all: &[BackupInfo], own_cluster: &str) -> Markup {
+fn backups(request: &Request, all: &[BackupInfo], own_cluster: &str) -> Html {
     let rows = all.iter().rev().map(|it| {
         let delete = link("backup-delete", &[("name", &format!("{}@{}", it.name, it.cluster_id))]);
         vec![

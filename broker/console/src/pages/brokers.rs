@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::findings::RoundTrips;
 use synod_cli::reports::ListedBroker;
 use synod_cli::{CommandLine, CommandOutput, OperationPlan};
@@ -57,10 +57,10 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
 }
 
 /// A row for each broker that has measured, and a column for each that was measured.
-fn round_trips_card(request: &Request, RoundTrips(all): &RoundTrips) -> Markup {
+fn round_trips_card(request: &Request, RoundTrips(all): &RoundTrips) -> Html {
     let others = BTreeSet::from_iter(all.values().flat_map(|times| times.keys().copied()));
     if others.is_empty() {
-        return Markup::default();
+        return Html::default();
     }
     let titles = Vec::from_iter(others.iter().map(|id| format!("#To broker {id}")));
     let columns = Vec::from_iter(["From"].into_iter().chain(titles.iter().map(String::as_str)));
@@ -72,7 +72,7 @@ fn round_trips_card(request: &Request, RoundTrips(all): &RoundTrips) -> Markup {
     ui::card("Round trips", table.page(rows.collect(), all.len()))
 }
 
-pub(super) fn state(broker: &ListedBroker) -> Markup {
+pub(super) fn state(broker: &ListedBroker) -> Html {
     html! {
         span .row title=[broker.error.as_deref()] {
             @if broker.status.lost { (ui::badge(Tone::Bad, "Offline")) }
@@ -87,7 +87,7 @@ pub(super) fn state(broker: &ListedBroker) -> Markup {
     }
 }
 
-pub(super) fn buttons(request: &Request, broker: &ListedBroker) -> Markup {
+pub(super) fn buttons(request: &Request, broker: &ListedBroker) -> Html {
     let id = broker.status.id.to_string();
     let button = |operation, label, tone| {
         let action = link("broker-operate", &[("operation", operation), ("broker", &id)]);
@@ -136,7 +136,7 @@ pub(crate) async fn operate(request: Request) -> Result<Response, Problem> {
     action.run(&request, link("brokers", &[])).await
 }
 
-fn preview(request: &Request, output: &CommandOutput) -> Markup {
+fn preview(request: &Request, output: &CommandOutput) -> Html {
     let Some(plan) = output.report::<OperationPlan>() else { return html! {} };
     let plan = &plan.outlook;
     let rows = plan.moves.iter().take(PREVIEW_ROWS).map(|it| {

@@ -1,6 +1,6 @@
 //! The dead letters of a queue, and their redrive.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::reports::{DeadLetter, DeadLetters, JobPosition, QueueJob};
 use synod_cli::{CommandLine, summary};
 
@@ -72,7 +72,7 @@ fn filtered(command: &str, request: &Request) -> Result<CommandLine, Problem> {
     Ok(with_options(line, request.params(), &FILTERS))
 }
 
-fn filter_form(request: &Request, id: &str) -> Markup {
+fn filter_form(request: &Request, id: &str) -> Html {
     let field = |name, label, example| {
         let value = request.params().get(name).unwrap_or_default();
         Field::new(name, label).value(value).placeholder(example).text()

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::CommandLine;
 use synod_client::admin::{Admin, GroupDescription, ListedGroup, PartitionLag, ReachableGroups};
 use synod_client::cluster::TopicPartition;
@@ -93,7 +93,7 @@ pub(super) fn totals(lags: &Lags) -> (Option<i64>, Option<i64>) {
 }
 
 /// `idle` replaces Kafka's "Empty", which is about members and not about records.
-pub(super) fn state(state: &str, idle: &str) -> Markup {
+pub(super) fn state(state: &str, idle: &str) -> Html {
     let tone = match state {
         "Stable" => Tone::Good,
         "Empty" | "" => Tone::Neutral,
@@ -145,7 +145,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     Ok(page.tools(tools).live(2).into())
 }
 
-fn partitions(request: &Request, group: &GroupDescription, lags: &Lags) -> Markup {
+fn partitions(request: &Request, group: &GroupDescription, lags: &Lags) -> Html {
     let owners = group.members.iter().flat_map(|it| it.assignment.iter().map(move |at| (at, it)));
     let owners = BTreeMap::from_iter(owners);
     let row = |(at, lag): (&TopicPartition, &PartitionLag)| {
@@ -175,7 +175,7 @@ fn partitions(request: &Request, group: &GroupDescription, lags: &Lags) -> Marku
     }
 }
 
-fn members(request: &Request, group: &GroupDescription) -> Markup {
+fn members(request: &Request, group: &GroupDescription) -> Html {
     let rows = group.members.iter().map(|member| {
         vec![
             Cell::text(&member.client_id),

@@ -1,6 +1,6 @@
 //! The keys of the KV store.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::CommandLine;
 use synod_cli::reports::{KeyEntry, KeyListing};
 
@@ -40,7 +40,7 @@ pub(super) fn unavailable(
     Ok(Response::from(Page::new(section, title, body)).status(problem.status))
 }
 
-pub(super) fn prefix_form(request: &Request) -> Markup {
+pub(super) fn prefix_form(request: &Request) -> Html {
     html! {
         form .filter role="search" {
             input type="search" name="prefix" value=[request.params().get("prefix")]
@@ -126,7 +126,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
 }
 
 /// Saving fails if the key has changed since the page was loaded.
-fn edit_form(request: &Request, entry: &KeyEntry) -> Markup {
+fn edit_form(request: &Request, entry: &KeyEntry) -> Html {
     let revision = entry.mod_revision.to_string();
     let [key, value, lease] =
         [&entry.key, &entry.value, &entry.lease].map(|it| it.as_deref().unwrap_or_default());

@@ -1,6 +1,6 @@
 //! Locks, with their holders and waiters.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::CommandLine;
 use synod_cli::reports::{Contender, DescribedLease, Lock};
 
@@ -52,7 +52,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     Ok(Page::new("locks", "Locks", body).live(5).into())
 }
 
-fn contender(it: &Contender) -> Markup {
+fn contender(it: &Contender) -> Html {
     html! { (ui::text(&it.value)) " " span .muted.mono { "lease " (it.lease) } }
 }
 

@@ -1,6 +1,6 @@
 //! Mirrors of other clusters: their lag, what is stuck, and their promotion.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::CommandLine;
 use synod_client::wire::mirror::{MirrorState, MirrorStatus, MirroredTopicStatus};
 
@@ -136,7 +136,7 @@ fn needs_attention(topic: &MirroredTopicStatus) -> bool {
     topic.source_written || topic.partitions.iter().any(|it| it.stopped)
 }
 
-fn mirror_state(mirror: &MirrorStatus) -> Markup {
+fn mirror_state(mirror: &MirrorStatus) -> Html {
     if !mirror.problems.is_empty() || mirror.topics.iter().any(needs_attention) {
         ui::badge(Tone::Bad, "Needs attention")
     } else if mirror.paused {
@@ -146,7 +146,7 @@ fn mirror_state(mirror: &MirrorStatus) -> Markup {
     }
 }
 
-fn state(state: MirrorState) -> Markup {
+fn state(state: MirrorState) -> Html {
     match state {
         MirrorState::Mirroring => ui::badge(Tone::Good, "Mirroring"),
         MirrorState::Draining => ui::badge(Tone::Warning, "Draining"),
@@ -155,7 +155,7 @@ fn state(state: MirrorState) -> Markup {
     }
 }
 
-fn topic_state(topic: &MirroredTopicStatus) -> Markup {
+fn topic_state(topic: &MirroredTopicStatus) -> Html {
     let partitions = topic.partitions.iter().enumerate();
     let stuck =
         partitions.filter_map(|(index, it)| Some((index, it.problem.as_ref()?, it.stopped)));

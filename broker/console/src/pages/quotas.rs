@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use synod_cli::CommandLine;
 use synod_cli::reports::Quota;
@@ -63,7 +63,7 @@ fn row(request: &Request, quota: &Quota) -> Vec<Cell> {
     parts.into_iter().chain(rest).collect()
 }
 
-fn fields() -> Markup {
+fn fields() -> Html {
     html! {
         p .muted { "Fill in a user, a client id, both, or an IP address. Enter * for the default." }
         @for (_, name, label) in ENTITY { (Field::new(name, label).text()) }

@@ -1,6 +1,6 @@
 //! Partition reassignments and their progress.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::CommandLine;
 use synod_cli::reports::ReassignmentProgress;
 
@@ -73,7 +73,7 @@ fn row(request: &Request, it: &ReassignmentProgress) -> Vec<Cell> {
     ]
 }
 
-fn state(it: &ReassignmentProgress) -> Markup {
+fn state(it: &ReassignmentProgress) -> Html {
     match it.stuck.as_deref() {
         Some(reason) => html! { (ui::badge(Tone::Bad, "Stuck")) " " (ui::text(reason)) },
         None if it.running => ui::badge(Tone::Good, "Running"),

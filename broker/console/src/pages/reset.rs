@@ -1,6 +1,6 @@
 //! Resetting the offsets of a consumer group or a queue, after a preview.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::reports::{ResetOffset, ResetPlan};
 use synod_cli::{CommandLine, CommandOutput};
 
@@ -22,7 +22,7 @@ const TARGETS: [(&str, &str); 5] = [
 /// Most partitions that the preview lists.
 const PREVIEW_ROWS: usize = 50;
 
-pub(super) fn dialog(request: &Request, action: String) -> Markup {
+pub(super) fn dialog(request: &Request, action: String) -> Html {
     let fields = html! {
         (Field::new("target", "Reset to").select(&TARGETS))
         (Field::new("value", "Time, offset or number")
@@ -59,7 +59,7 @@ pub(super) async fn run(request: &Request, kind: &str) -> Result<Response, Probl
         .await
 }
 
-fn preview(request: &Request, output: &CommandOutput) -> Markup {
+fn preview(request: &Request, output: &CommandOutput) -> Html {
     let Some(plan) = output.report::<ResetPlan>() else { return html! {} };
     let (partitions, [skipped, repeated]) = (&plan.0, plan.effects());
     let change = |it: &ResetOffset| Some(it.after.saturating_sub(it.before?));

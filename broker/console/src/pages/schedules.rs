@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::CommandLine;
 use synod_cli::reports::{DescribedTopic, QueueJob, ScheduledRecord};
 use synod_client::admin::{Admin, ConfigResource, ScheduleStatus};
@@ -74,7 +74,7 @@ async fn topic_row(admin: &Admin, name: &str, statuses: &[ScheduleStatus]) -> Ve
     ]
 }
 
-fn due(at_ms: Option<i64>) -> Markup {
+fn due(at_ms: Option<i64>) -> Html {
     match at_ms.map(|at_ms| (at_ms, at_ms.saturating_sub(now_ms()))) {
         None => html! { "–" },
         Some((_, ..=0)) => html! { "Now" },
@@ -155,17 +155,14 @@ fn record_row(request: &Request, scheduled: &ScheduledRecord) -> Vec<Cell> {
     ]
 }
 
-fn cancel_button(request: &Request, record: &ConsumerRecord, label: &str) -> Markup {
+fn cancel_button(request: &Request, record: &ConsumerRecord, label: &str) -> Html {
     let position = format!("{}:{}", record.partition, record.offset);
     let action = link("schedule-cancel", &[("name", &record.topic), ("position", &position)]);
     ui::button(request, action, label, Tone::Bad)
 }
 
 /// A button for the page of a record, if that is pending in a scheduled topic.
-pub(super) async fn cancel_if_pending(
-    request: &Request,
-    record: &ConsumerRecord,
-) -> Option<Markup> {
+pub(super) async fn cancel_if_pending(request: &Request, record: &ConsumerRecord) -> Option<Html> {
     let (partition, offset) = (record.partition.cast_unsigned(), record.offset.cast_unsigned());
     let selection = Selection::At { partition, offset };
     let list = Command::ListScheduled { topic: record.topic.to_string(), selection };

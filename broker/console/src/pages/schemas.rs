@@ -1,6 +1,6 @@
 //! The subjects of the schema registry, their versions, and the differences between those.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::CommandLine;
 use synod_cli::reports::{
     DescribedSchema, ListedSubject, SchemaDiff, SchemaSettings, SchemaVersion,
@@ -95,7 +95,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     Ok(Page::new("schemas", name, body).parent("Schemas", "schemas").tools(tools).into())
 }
 
-fn schema_card(schema: &DescribedSchema, number: u32) -> Markup {
+fn schema_card(schema: &DescribedSchema, number: u32) -> Html {
     let references = html! {
         @for to in &schema.references {
             div { a href=(version_link(&to.subject, to.version.cast_unsigned())) { (ui::text(&to.name)) } }
@@ -112,7 +112,7 @@ fn schema_card(schema: &DescribedSchema, number: u32) -> Markup {
     ui::card(&format!("Version {number}"), html! { (ui::facts(&facts)) (text) })
 }
 
-fn changes(SchemaDiff { from, diff, .. }: &SchemaDiff) -> Markup {
+fn changes(SchemaDiff { from, diff, .. }: &SchemaDiff) -> Html {
     let tone = |line: &str| match line.chars().next() {
         Some('+') => Some("good"),
         Some('-') => Some("bad"),
@@ -126,7 +126,7 @@ fn changes(SchemaDiff { from, diff, .. }: &SchemaDiff) -> Markup {
     ui::card(&format!("Changes since {from}"), content)
 }
 
-fn lines(text: &str, class: impl Fn(&str) -> Option<&'static str>) -> Markup {
+fn lines(text: &str, class: impl Fn(&str) -> Option<&'static str>) -> Html {
     html! {
         pre .schema tabindex="0" {
             @for line in text.lines() {
@@ -136,7 +136,7 @@ fn lines(text: &str, class: impl Fn(&str) -> Option<&'static str>) -> Markup {
     }
 }
 
-fn version_table(request: &Request, name: &str, versions: &[SchemaVersion], shown: u32) -> Markup {
+fn version_table(request: &Request, name: &str, versions: &[SchemaVersion], shown: u32) -> Html {
     let rows = versions.iter().rev().map(|listed| {
         let compare = format!("{}&from={}", version_link(name, shown), listed.version);
         vec![

@@ -1,6 +1,6 @@
 //! The cluster's settings, and the table of settings that topics and brokers have too.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::CommandLine;
 use synod_client::admin::{BrokerSetting, ConfigSource};
 
@@ -70,7 +70,7 @@ pub(super) async fn change_with(
     action.run(request, next).await
 }
 
-pub(super) fn table(request: &Request, mut all: Vec<BrokerSetting>, editor: Editor<'_>) -> Markup {
+pub(super) fn table(request: &Request, mut all: Vec<BrokerSetting>, editor: Editor<'_>) -> Html {
     all.sort_by_cached_key(|it| {
         let (name, is_own) = (&it.entry.name, editor.is_some_and(|own| own.1 == it.entry.source));
         (!is_own, it.is_ignored(), it.entry.is_read_only, !is_retention(name), name.clone())
@@ -129,7 +129,7 @@ fn is_retention(setting: &str) -> bool {
     setting.starts_with("retention.") || setting == "cleanup.policy"
 }
 
-pub(super) fn value_field(value: &str) -> Markup {
+pub(super) fn value_field(value: &str) -> Html {
     let field = Field::new("value", "Value").value(value);
     field.hint("Times and sizes may have a unit, such as 7d or 10GiB.").text()
 }

@@ -1,7 +1,7 @@
 //! Open and hanging transactions.
 
 use futures_util::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::CommandLine;
 use synod_cli::reports::{HangingSummary, TransactionSummary};
 use synod_client::admin::Admin;
@@ -44,7 +44,7 @@ async fn by_id(
     request: &Request,
     view: &View<Vec<TransactionSummary>>,
     is_open: bool,
-) -> Result<(Markup, Markup), Problem> {
+) -> Result<(Html, Html), Problem> {
     let columns =
         ["Transactional id", "State", "#Open for", "#Timeout", "Topics", "#Producer id", ""];
     let empty = ui::empty(
@@ -77,7 +77,7 @@ async fn row(request: &Request, admin: &Admin, listed: &TransactionSummary) -> V
     ]
 }
 
-fn hanging(request: &Request, view: &View<Vec<HangingSummary>>) -> Markup {
+fn hanging(request: &Request, view: &View<Vec<HangingSummary>>) -> Html {
     let rows = view.report.iter().map(|it| {
         let (topic, partition) = (&it.topic, it.partition.to_string());
         let abort = link("transaction-abort", &[("topic", topic), ("partition", &partition)]);

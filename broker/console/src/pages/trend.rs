@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::hash::BuildHasher;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::LagHistory;
 
 use super::view::now_ms;
@@ -39,7 +39,7 @@ impl Trend {
         })
     }
 
-    pub(super) fn badge(&self) -> Markup {
+    pub(super) fn badge(&self) -> Html {
         let tone = match (self.0.samples().back(), self.0.rate()) {
             (Some((_, 0)), _) => Tone::Good,
             (_, Some(rate)) if rate < 0.0 => Tone::Good,
@@ -57,7 +57,7 @@ impl Trend {
         Cell::markup(markup).sorted_by((self.0.rate().unwrap_or(0.0) * 1000.0) as i64)
     }
 
-    pub(super) fn chart(&self, name: &'static str) -> Markup {
+    pub(super) fn chart(&self, name: &'static str) -> Html {
         let points = self.0.samples().iter().map(|&(at, lag)| (at, lag as f64)).collect();
         ui::chart(&[Series { name: name.into(), points }], |lag| format::count(lag as i64))
     }

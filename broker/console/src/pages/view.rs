@@ -3,7 +3,7 @@
 use std::any::type_name;
 use std::sync::Arc;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::{CommandLine, CommandOutput};
 
 use crate::request::{Params, Request, link};
@@ -35,12 +35,12 @@ impl<T: Send + Sync + 'static> View<T> {
         Ok(Self { report: report_of(&output)?, line, warnings: output.warnings })
     }
 
-    pub(super) fn warnings(&self) -> Markup {
+    pub(super) fn warnings(&self) -> Html {
         warnings(&self.warnings)
     }
 
     /// The command that prints the same in a terminal.
-    pub(super) fn command(&self, request: &Request) -> Markup {
+    pub(super) fn command(&self, request: &Request) -> Html {
         equivalent(request, &self.line)
     }
 }
@@ -53,7 +53,7 @@ pub(super) fn report_of<T: Send + Sync + 'static>(
     output.report().ok_or_else(missing)
 }
 
-pub(super) fn warnings(warnings: &[String]) -> Markup {
+pub(super) fn warnings(warnings: &[String]) -> Html {
     html! {
         @for warning in warnings.iter().take(WARNINGS) {
             (ui::notice(Tone::Warning, ui::text(warning)))
@@ -61,7 +61,7 @@ pub(super) fn warnings(warnings: &[String]) -> Markup {
     }
 }
 
-pub(super) fn equivalent(request: &Request, line: &CommandLine) -> Markup {
+pub(super) fn equivalent(request: &Request, line: &CommandLine) -> Html {
     html! { .equivalent { span .muted { "In a terminal" } (ui::command(&request.shown(line))) } }
 }
 
@@ -101,7 +101,7 @@ pub(super) fn topic_cell(name: &str) -> Cell {
 }
 
 /// Links to the first few of these topics.
-pub(super) fn topic_links<'a>(names: impl Iterator<Item = &'a str>) -> Markup {
+pub(super) fn topic_links<'a>(names: impl Iterator<Item = &'a str>) -> Html {
     const SHOWN: usize = 3;
     let names = std::collections::BTreeSet::from_iter(names);
     html! {
@@ -113,11 +113,11 @@ pub(super) fn topic_links<'a>(names: impl Iterator<Item = &'a str>) -> Markup {
     }
 }
 
-pub(super) fn count(number: Option<i64>) -> Markup {
+pub(super) fn count(number: Option<i64>) -> Html {
     html! { (number.map_or("–".into(), ui::format::count)) }
 }
 
-pub(super) fn duration(ms: Option<i64>) -> Markup {
+pub(super) fn duration(ms: Option<i64>) -> Html {
     html! { (ms.map_or("–".into(), ui::format::duration)) }
 }
 

@@ -1,6 +1,6 @@
 //! Line charts as inline SVG. The labels are HTML, so that only the lines stretch with the page.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::format::time_of_day;
 use super::text;
@@ -17,7 +17,7 @@ pub(crate) struct Series {
     pub(crate) points: Vec<(i64, f64)>,
 }
 
-pub(crate) fn chart(series: &[Series], format: fn(f64) -> String) -> Markup {
+pub(crate) fn chart(series: &[Series], format: fn(f64) -> String) -> Html {
     let points = || series.iter().flat_map(|line| &line.points);
     let end = points().map(|point| point.0).max();
     let start = points().map(|point| point.0).min().zip(end).map(|it| it.0.min(it.1 - MIN_SPAN));
@@ -51,7 +51,7 @@ pub(crate) fn chart(series: &[Series], format: fn(f64) -> String) -> Markup {
 }
 
 /// A small line without axes.
-pub(crate) fn sparkline(values: &[f64]) -> Markup {
+pub(crate) fn sparkline(values: &[f64]) -> Html {
     let top = values.iter().copied().fold(f64::MIN_POSITIVE, f64::max);
     let last = values.len().saturating_sub(1).max(1) as f64;
     let points = values.iter().enumerate().map(|(index, value)| (index as f64 / last, value / top));

@@ -1,17 +1,12 @@
 //! Forms and their fields. A read-only console shows no form that changes something.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::Tone;
 use crate::request::Request;
 
 /// A form that posts its fields to a relative link.
-pub(crate) fn form(
-    request: &Request,
-    action: impl AsRef<str>,
-    submit: &str,
-    fields: Markup,
-) -> Markup {
+pub(crate) fn form(request: &Request, action: impl AsRef<str>, submit: &str, fields: Html) -> Html {
     html! {
         @if !request.settings().read_only {
             form .fields method="post" action=(action.as_ref()) {
@@ -23,12 +18,7 @@ pub(crate) fn form(
 }
 
 /// A button that posts to a relative link.
-pub(crate) fn button(
-    request: &Request,
-    action: impl AsRef<str>,
-    label: &str,
-    tone: Tone,
-) -> Markup {
+pub(crate) fn button(request: &Request, action: impl AsRef<str>, label: &str, tone: Tone) -> Html {
     html! {
         @if !request.settings().read_only {
             form .single method="post" action=(action.as_ref()) {
@@ -39,7 +29,7 @@ pub(crate) fn button(
 }
 
 /// A button that opens a panel with a form. Its title must be unique on the page.
-pub(crate) fn dialog(request: &Request, title: &str, content: Markup) -> Markup {
+pub(crate) fn dialog(request: &Request, title: &str, content: Html) -> Html {
     let id = format!("dialog-{}", title.replace(|c: char| !c.is_ascii_alphanumeric(), "-"));
     html! {
         @if !request.settings().read_only {
@@ -53,7 +43,7 @@ pub(crate) fn dialog(request: &Request, title: &str, content: Markup) -> Markup 
     }
 }
 
-pub(crate) fn hidden(name: &str, value: impl AsRef<str>) -> Markup {
+pub(crate) fn hidden(name: &str, value: impl AsRef<str>) -> Html {
     html! { input type="hidden" name=(name) value=(value.as_ref()); }
 }
 
@@ -89,19 +79,19 @@ impl Field {
         Self { required: true, ..self }
     }
 
-    pub(crate) fn text(self) -> Markup {
+    pub(crate) fn text(self) -> Html {
         self.input("text")
     }
 
-    pub(crate) fn number(self) -> Markup {
+    pub(crate) fn number(self) -> Html {
         self.input("number")
     }
 
-    pub(crate) fn password(self) -> Markup {
+    pub(crate) fn password(self) -> Html {
         self.input("password")
     }
 
-    pub(crate) fn area(self) -> Markup {
+    pub(crate) fn area(self) -> Html {
         // Browsers drop the first line break of a text area.
         self.labelled(html! {
             textarea name=(self.name) rows="5" spellcheck="false" placeholder=[&self.placeholder]
@@ -110,7 +100,7 @@ impl Field {
     }
 
     /// A choice of values, each with its label.
-    pub(crate) fn select(self, options: &[(&str, &str)]) -> Markup {
+    pub(crate) fn select(self, options: &[(&str, &str)]) -> Html {
         self.labelled(html! {
             select name=(self.name) {
                 @for (value, label) in options {
@@ -121,7 +111,7 @@ impl Field {
     }
 
     /// Checked if it has a value.
-    pub(crate) fn checkbox(self) -> Markup {
+    pub(crate) fn checkbox(self) -> Html {
         html! {
             label .check title=[&self.hint] {
                 input type="checkbox" name=(self.name) value="true" checked[!self.value.is_empty()];
@@ -130,14 +120,14 @@ impl Field {
         }
     }
 
-    fn input(&self, kind: &str) -> Markup {
+    fn input(&self, kind: &str) -> Html {
         self.labelled(html! {
             input type=(kind) name=(self.name) value=(self.value) placeholder=[&self.placeholder]
                 required[self.required] spellcheck="false" autocapitalize="off";
         })
     }
 
-    fn labelled(&self, input: Markup) -> Markup {
+    fn labelled(&self, input: Html) -> Html {
         html! {
             label .field {
                 span { (self.label) }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 
 use super::{Tone, back, badge, live, notice, problem, text};
 use crate::assets;
@@ -65,16 +65,16 @@ pub(crate) struct Page {
     section: &'static str,
     title: String,
     parent: Option<(String, String)>,
-    tools: Markup,
-    body: Markup,
+    tools: Html,
+    body: Html,
     pub(crate) interval: Option<Duration>,
     reloads: bool,
 }
 
 impl Page {
     /// `section` is the link of the sidebar that the page belongs to.
-    pub(crate) fn new(section: &'static str, title: impl Into<String>, body: Markup) -> Self {
-        let (title, tools) = (title.into(), Markup::default());
+    pub(crate) fn new(section: &'static str, title: impl Into<String>, body: Html) -> Self {
+        let (title, tools) = (title.into(), Html::default());
         Self { section, title, parent: None, tools, body, interval: None, reloads: false }
     }
 
@@ -85,7 +85,7 @@ impl Page {
     }
 
     /// Sets the buttons beside the title.
-    pub(crate) fn tools(mut self, tools: Markup) -> Self {
+    pub(crate) fn tools(mut self, tools: Html) -> Self {
         self.tools = tools;
         self
     }
@@ -97,11 +97,11 @@ impl Page {
     }
 
     /// The markup from which the script takes the new live regions.
-    pub(crate) fn update(&self) -> Markup {
+    pub(crate) fn update(&self) -> Html {
         html! { (live("update-problem", html! {})) (self.tools) (self.body) }
     }
 
-    pub(crate) fn render(&self, request: &Request) -> Markup {
+    pub(crate) fn render(&self, request: &Request) -> Html {
         let root = request.root();
         let asset = |name| format!("{root}{}", assets::link(name));
         let is_admitted = request.client().is_ok();
@@ -130,7 +130,7 @@ impl Page {
         }
     }
 
-    fn sections(&self, root: &str) -> Markup {
+    fn sections(&self, root: &str) -> Html {
         html! {
             button .button type="button" data-menu aria-expanded="false" { "Menu" }
             @for (heading, entries) in SECTIONS {
@@ -146,7 +146,7 @@ impl Page {
         }
     }
 
-    fn main(&self, request: &Request) -> Markup {
+    fn main(&self, request: &Request) -> Html {
         let result = request.query().get("notice").and_then(|id| request.app().notices.take(id));
         let updates = self.interval.filter(|_| request.method() == "GET");
         html! {
@@ -171,7 +171,7 @@ impl Page {
     }
 }
 
-fn account(request: &Request, root: &str) -> Markup {
+fn account(request: &Request, root: &str) -> Html {
     html! {
         footer {
             @if request.settings().read_only { (badge(Tone::Warning, "Read-only")) }
@@ -192,7 +192,7 @@ fn account(request: &Request, root: &str) -> Markup {
     }
 }
 
-fn shortcuts() -> Markup {
+fn shortcuts() -> Html {
     let general = [
         ("/", "Filter or search"),
         ("j", "Next row"),
@@ -216,7 +216,7 @@ fn shortcuts() -> Markup {
 }
 
 /// The update of a live page whose handler failed. The page keeps its old content.
-pub(crate) fn failed_update(error: &Problem) -> Markup {
+pub(crate) fn failed_update(error: &Problem) -> Html {
     let message = html! { strong { "This page is out of date: " } (error.message) };
     live("update-problem", notice(Tone::Warning, message))
 }

@@ -1,4 +1,4 @@
-//! The parts that pages are made of. They escape all text; only `Markup` is inserted as it is.
+//! The parts that pages are made of. They escape all text; only `Html` is inserted as it is.
 
 mod blocks;
 mod chart;

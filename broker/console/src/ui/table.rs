@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{LIVE, Tone, badge, empty, format, hidden, text};
 use crate::request::Request;
@@ -23,7 +23,7 @@ enum Content {
     Link(String),
     Badge(Tone),
     Number(fn(i64) -> String),
-    Markup(Markup),
+    Html(Html),
 }
 
 pub(crate) struct Cell {
@@ -56,23 +56,23 @@ impl Cell {
         Self { key: number.map_or(Key::None, Key::Number), content: Content::Number(format) }
     }
 
-    pub(crate) fn markup(markup: Markup) -> Self {
-        Self { key: Key::None, content: Content::Markup(markup) }
+    pub(crate) fn markup(markup: Html) -> Self {
+        Self { key: Key::None, content: Content::Html(markup) }
     }
 
     /// Sorts by a number instead of the content.
     pub(crate) fn sorted_by(self, number: i64) -> Self {
-        Self { content: Content::Markup(self.render()), key: Key::Number(number) }
+        Self { content: Content::Html(self.render()), key: Key::Number(number) }
     }
 
     /// Sorts and filters by a text instead of the content.
     pub(crate) fn sorted_as(self, text: &str) -> Self {
-        Self { content: Content::Markup(self.render()), key: Key::Text(text.into()) }
+        Self { content: Content::Html(self.render()), key: Key::Text(text.into()) }
     }
 
-    fn render(&self) -> Markup {
+    fn render(&self) -> Html {
         match (&self.content, &self.key) {
-            (Content::Markup(markup), _) => markup.clone(),
+            (Content::Html(markup), _) => markup.clone(),
             (Content::Link(link), Key::Text(label)) => html! { a href=(link) { (text(label)) } },
             (Content::Badge(tone), Key::Text(label)) => badge(*tone, label),
             (Content::Number(format), Key::Number(number)) => html! { (format(*number)) },
@@ -88,7 +88,7 @@ pub(crate) struct Table<'a> {
     columns: &'a [&'a str],
     /// Begins the names of the table's parameters.
     prefix: String,
-    empty: Option<Markup>,
+    empty: Option<Html>,
     /// The filter, in lower case.
     needle: String,
     page_size: usize,
@@ -112,7 +112,7 @@ impl<'a> Table<'a> {
     }
 
     /// Sets what is shown instead of a table without rows.
-    pub(crate) fn empty(self, empty: Markup) -> Self {
+    pub(crate) fn empty(self, empty: Html) -> Self {
         Self { empty: Some(empty), ..self }
     }
 
@@ -129,7 +129,7 @@ impl<'a> Table<'a> {
     }
 
     /// The input of the filter. It must be outside of live regions.
-    pub(crate) fn filter(&self, label: &str) -> Markup {
+    pub(crate) fn filter(&self, label: &str) -> Html {
         let replaced = [self.name("q"), self.name("page"), "notice".into(), LIVE.into()];
         html! {
             form .filter role="search" {
@@ -143,7 +143,7 @@ impl<'a> Table<'a> {
     }
 
     /// Filters, sorts and pages all rows.
-    pub(crate) fn rows(&self, mut rows: Vec<Vec<Cell>>) -> Markup {
+    pub(crate) fn rows(&self, mut rows: Vec<Vec<Cell>>) -> Html {
         if !self.needle.is_empty() {
             let matches = |cell: &Cell| matches!(&cell.key, Key::Text(text) if self.matches(text));
             rows.retain(|row| row.iter().any(matches));
@@ -158,7 +158,7 @@ impl<'a> Table<'a> {
     }
 
     /// Shows the rows of [`Table::range`], out of `total` that pass the filter.
-    pub(crate) fn page(&self, rows: Vec<Vec<Cell>>, total: usize) -> Markup {
+    pub(crate) fn page(&self, rows: Vec<Vec<Cell>>, total: usize) -> Html {
         self.render(&rows, total, false)
     }
 
@@ -178,7 +178,7 @@ impl<'a> Table<'a> {
         self.request.query().get(&self.name(name))
     }
 
-    fn render(&self, rows: &[Vec<Cell>], total: usize, is_sortable: bool) -> Markup {
+    fn render(&self, rows: &[Vec<Cell>], total: usize, is_sortable: bool) -> Html {
         if total == 0 && !self.needle.is_empty() {
             let link = self.request.link_with(&[(&self.name("q"), "")]);
             return empty("No matches", html! { a href=(link) { "Clear the filter" } });
@@ -203,7 +203,7 @@ impl<'a> Table<'a> {
         }
     }
 
-    fn heading(&self, column: usize, is_sortable: bool) -> Markup {
+    fn heading(&self, column: usize, is_sortable: bool) -> Html {
         let title = self.columns[column];
         let is_number = title.starts_with('#');
         let is_descending = self.order().filter(|order| order.0 == column).map(|order| order.1);
@@ -221,7 +221,7 @@ impl<'a> Table<'a> {
     }
 
     /// The links to the previous and the next page, if there is more than one.
-    pub(crate) fn pager(&self, total: usize) -> Markup {
+    pub(crate) fn pager(&self, total: usize) -> Html {
         let Range { start, end } = self.range(total);
         let page = start / self.page_size + 1;
         let link = |page: usize| self.request.link_with(&[(&self.name("page"), &page.to_string())]);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use futures_util::future::join_all;
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 use synod_client::Cluster;
 use synod_client::admin::RegisteredBroker;
@@ -89,7 +89,7 @@ pub(super) struct History {
 }
 
 impl History {
-    pub(super) fn charts(&mut self, activities: &Activities) -> Markup {
+    pub(super) fn charts(&mut self, activities: &Activities) -> Html {
         self.add(Timestamp::now().as_millisecond(), activities);
         let chart = |title, first: usize, names: [&str; 2], format| {
             let series = [0, 1].map(|line| Series {

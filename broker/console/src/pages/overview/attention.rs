@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::findings::{Finding, Status, client_findings};
 use synod_client::admin::Admin;
 use synod_client::wire::security::Escaped;
@@ -37,7 +37,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
 }
 
 /// A finding, with a link to the page of its subject.
-pub(super) fn sentence(finding: &Finding) -> Markup {
+pub(super) fn sentence(finding: &Finding) -> Html {
     let Some((kind, name)) = finding.subject.split_once(' ') else {
         return html! { (Escaped(&finding.detail)) };
     };

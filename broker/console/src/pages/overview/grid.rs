@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_client::Cluster;
 use synod_client::admin::{RegisteredBroker, ReplicaRole, ReplicaStatus};
 use synod_client::cluster::{Metadata, Partition, Topic};
@@ -49,11 +49,11 @@ impl<'a> Grid<'a> {
         Self { table, metadata, rows, total: all.len() }
     }
 
-    pub(super) fn filter(&self) -> Markup {
+    pub(super) fn filter(&self) -> Html {
         self.table.filter("Filter by topic")
     }
 
-    pub(super) async fn render(&self, cluster: &Cluster, brokers: &[RegisteredBroker]) -> Markup {
+    pub(super) async fn render(&self, cluster: &Cluster, brokers: &[RegisteredBroker]) -> Html {
         if self.rows.is_empty() {
             return match self.metadata.topics().len() {
                 0 => ui::empty("No topics yet", html! { a href="topics" { "Create a topic" } }),
@@ -130,7 +130,7 @@ fn replica(
     broker: i32,
     is_down: bool,
     reported: Option<(&ReplicaStatus, u64)>,
-) -> Markup {
+) -> Html {
     let role = match reported {
         Some((status, _)) => status.role,
         None if partition.leader == Some(broker) => ReplicaRole::Leader,

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::findings::{ClusterFindings, Finding, Status, object_store_problems};
 use synod_client::admin::Admin;
 use synod_client::{ClientConfig, Cluster};
@@ -42,7 +42,7 @@ const SHOWN: usize = 10;
 pub(super) struct Checks(RefCell<HashMap<Viewer, Weak<Check>>>);
 
 pub(super) struct Check {
-    banner: watch::Sender<Option<Markup>>,
+    banner: watch::Sender<Option<Html>>,
     shown: Cell<Instant>,
 }
 
@@ -62,7 +62,7 @@ impl Checks {
 }
 
 impl Check {
-    pub(super) async fn banner(&self) -> Markup {
+    pub(super) async fn banner(&self) -> Html {
         self.shown.set(Instant::now());
         let _ = timeout(FIRST_WAIT, self.banner.subscribe().wait_for(Option::is_some)).await;
         let waiting = || banner(Tone::Neutral, "Checking the cluster's health…", html! {}, &[]);
@@ -123,7 +123,7 @@ async fn collect(admin: Admin) -> Result<ClusterFindings, String> {
     task.await.map_err(|error| error.to_string())?
 }
 
-fn verdict(findings: &ClusterFindings, store: &[Finding]) -> Markup {
+fn verdict(findings: &ClusterFindings, store: &[Finding]) -> Html {
     let all =
         findings.causes.iter().chain(&findings.others).chain(store).filter(|it| !it.is_denied());
     let mut listed = Vec::new();
@@ -152,11 +152,11 @@ fn verdict(findings: &ClusterFindings, store: &[Finding]) -> Markup {
     }
 }
 
-fn failed(reason: String) -> Markup {
+fn failed(reason: String) -> Html {
     banner(Tone::Bad, "Health is unknown.", html! { (reason) }, &[])
 }
 
-fn banner(tone: Tone, state: &str, summary: Markup, others: &[&Finding]) -> Markup {
+fn banner(tone: Tone, state: &str, summary: Html, others: &[&Finding]) -> Html {
     let content = html! {
         p .health { strong { (state) } " " (summary) }
         @if !others.is_empty() {

@@ -10,7 +10,7 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use futures_util::future::join3;
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_client::admin::RegisteredBroker;
 use synod_client::cluster::Metadata;
 
@@ -76,7 +76,7 @@ fn broker_table(
     brokers: &[RegisteredBroker],
     metadata: &Metadata,
     activities: &Activities,
-) -> Markup {
+) -> Html {
     let unknown = Activity::default();
     let row = |broker: &RegisteredBroker| {
         let activity = activities.0.get(&broker.id).unwrap_or(&unknown);

@@ -7,7 +7,7 @@ use super::activity::{Activities, Event};
 use crate::request::{Viewer, link};
 use crate::ui::{self, Tone, format};
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Most events that the page shows.
 const EVENTS: usize = 60;
@@ -20,7 +20,7 @@ const VIEWERS: usize = 64;
 pub(super) struct Timelines(VecDeque<(Viewer, Timeline)>);
 
 impl Timelines {
-    pub(super) fn render(&mut self, viewer: Viewer, activities: &Activities) -> Markup {
+    pub(super) fn render(&mut self, viewer: Viewer, activities: &Activities) -> Html {
         let index = self.0.iter().position(|(known, _)| *known == viewer);
         let known = index.and_then(|index| self.0.remove(index));
         let mut timeline = known.map(|(_, timeline)| timeline).unwrap_or_default();
@@ -38,7 +38,7 @@ impl Timelines {
 struct Timeline(Vec<Event>);
 
 impl Timeline {
-    fn render(&mut self, activities: &Activities) -> Markup {
+    fn render(&mut self, activities: &Activities) -> Html {
         let reported = activities.0.values().flat_map(|it| &it.events);
         let mut events = BTreeMap::new();
         for event in self.0.iter().chain(reported) {
@@ -64,7 +64,7 @@ fn is_of_group(event: &Event) -> bool {
     event.kind == "group_rebalance"
 }
 
-fn entry(event: &Event) -> Markup {
+fn entry(event: &Event) -> Html {
     let tone = match event.kind.as_str() {
         "broker_lost" => Tone::Bad,
         "broker_up" => Tone::Good,

@@ -1,6 +1,6 @@
 //! The oldest jobs of a queue, one job, and sending one.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::reports::{DescribedJob, QueueJob};
 use synod_cli::{CommandLine, summary};
 use synod_client::wire::jobs::JobState;
@@ -59,7 +59,7 @@ fn position(DescribedJob { record: QueueJob(record), .. }: &DescribedJob) -> Str
     format!("{}:{}:{}", record.topic, record.partition, record.offset)
 }
 
-fn buttons(request: &Request, id: &str, job: &DescribedJob) -> Markup {
+fn buttons(request: &Request, id: &str, job: &DescribedJob) -> Html {
     let to = |action| link(action, &[("id", id), ("job", &position(job))]);
     let is_held_back = matches!(job.state(), JobState::Delayed | JobState::Retrying);
     html! {
@@ -103,7 +103,7 @@ pub(crate) async fn run(request: Request) -> Result<Response, Problem> {
     action.destructive("The job's delay or backoff ends now.").run(&request, next).await
 }
 
-pub(super) fn send_dialog(request: &Request, id: &str) -> Markup {
+pub(super) fn send_dialog(request: &Request, id: &str) -> Html {
     let fields = html! {
         (Field::new("value", "Job").placeholder(r#"{"id": 1}"#).required().area())
         .row {

@@ -3,7 +3,7 @@
 mod configs;
 pub(crate) mod jobs;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::CommandLine;
 use synod_cli::reports::{Queue, QueueCounts};
 
@@ -94,7 +94,7 @@ fn oldest_ms(of: &QueueCounts) -> Option<i64> {
 }
 
 /// `blank` says what an empty field means.
-fn config_fields(blank: &str) -> Markup {
+fn config_fields(blank: &str) -> Html {
     let orderings = [("", blank), ("none", "Any order"), ("key", "In order for each key")];
     let limit = |name, label| {
         Field::new(name, label).placeholder(blank).hint("A number, or unlimited").text()
@@ -119,7 +119,7 @@ pub(super) enum Tab {
 }
 
 /// The frame of a queue's pages.
-pub(super) fn page(id: &str, tab: Tab, body: Markup) -> Page {
+pub(super) fn page(id: &str, tab: Tab, body: Html) -> Page {
     let tabs = ui::tabs(&[
         ("Overview", link("queue", &[("id", id)]), tab == Tab::Overview),
         ("Jobs", link("queue-jobs", &[("id", id)]), tab == Tab::Jobs),
@@ -192,7 +192,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     Ok(page(id, Tab::Overview, body).tools(tools).live(2).into())
 }
 
-fn partitions(request: &Request, queue: &Queue) -> Markup {
+fn partitions(request: &Request, queue: &Queue) -> Html {
     let partitions = &queue.partitions;
     let rows = partitions.iter().map(|it| {
         let place = [signed(it.partition), it.start_offset, it.end_offset].map(Cell::number);
@@ -219,7 +219,7 @@ fn partitions(request: &Request, queue: &Queue) -> Markup {
     }
 }
 
-fn topics(request: &Request, queue: &Queue) -> Markup {
+fn topics(request: &Request, queue: &Queue) -> Html {
     let rows = queue.topics.iter().map(|it| {
         let owner = if it.owned { "Created for this queue" } else { "Only used by this queue" };
         vec![topic_cell(&it.name), Cell::text(it.role), Cell::text(owner)]
@@ -227,7 +227,7 @@ fn topics(request: &Request, queue: &Queue) -> Markup {
     Table::new(request, &["Topic", "Holds", "Origin"]).named("topics").rows(rows.collect())
 }
 
-fn workers(request: &Request, queue: &Queue) -> Markup {
+fn workers(request: &Request, queue: &Queue) -> Html {
     let mut members = queue.members.iter();
     let rows = queue.workers.iter().map(|it| {
         // The members come first, in the same order.

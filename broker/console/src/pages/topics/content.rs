@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::ops::Range;
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use synod_cli::records::{Filter, indent, tokens};
 use synod_client::wire::security::Escaped;
 
@@ -22,7 +22,7 @@ const MAX_HEX_SIZE: usize = 16 << 10;
 const PREVIEW_HEX_SIZE: usize = 32;
 
 /// The heading of a list of records.
-pub(super) fn heading() -> Markup {
+pub(super) fn heading() -> Html {
     html! {
         thead { tr {
             th scope="col" { "Time (UTC)" }
@@ -35,7 +35,7 @@ pub(super) fn heading() -> Markup {
     }
 }
 
-pub(super) fn row(request: &Request, row: &Row) -> Markup {
+pub(super) fn row(request: &Request, row: &Row) -> Html {
     let (topic, view) = (
         request.query().get("name").unwrap_or_default(),
         ["contains", "regex", "decode", "key_decoder", "value_decoder"],
@@ -64,7 +64,7 @@ pub(super) fn time(timestamp: i64) -> String {
     if timestamp < 0 { "no timestamp".into() } else { format::time(timestamp) }
 }
 
-fn preview(preview: Option<&Preview>) -> Markup {
+fn preview(preview: Option<&Preview>) -> Html {
     let Some(preview) = preview else { return html! { span .muted { "null" } } };
     let Preview { bytes, found, is_cut, .. } = preview;
     html! {
@@ -78,7 +78,7 @@ fn preview(preview: Option<&Preview>) -> Markup {
 }
 
 /// Bytes on one line.
-pub(super) fn line(bytes: &[u8], is_cut: bool) -> Markup {
+pub(super) fn line(bytes: &[u8], is_cut: bool) -> Html {
     html! {
         @match text(bytes, is_cut) {
             Some("") => span .muted { "empty" },
@@ -92,7 +92,7 @@ pub(super) fn line(bytes: &[u8], is_cut: bool) -> Markup {
 }
 
 /// A key or value in a form that suits its content, and the name of that form.
-pub(super) fn block(bytes: &[u8], as_hex: bool, search: &Filter) -> (Markup, &'static str) {
+pub(super) fn block(bytes: &[u8], as_hex: bool, search: &Filter) -> (Html, &'static str) {
     let start = &bytes[..bytes.len().min(MAX_TEXT_SIZE)];
     let is_cut = start.len() < bytes.len();
     let (shown, is_cut, form) = match text(start, is_cut).filter(|_| !as_hex) {
@@ -118,7 +118,7 @@ pub(super) fn block(bytes: &[u8], as_hex: bool, search: &Filter) -> (Markup, &'s
 }
 
 /// Indented JSON in colors. Its objects and arrays can be collapsed.
-fn tree(json: &str, search: &Filter) -> Markup {
+fn tree(json: &str, search: &Filter) -> Html {
     let mut markup = String::new();
     for line in json.lines() {
         let parts = Vec::from_iter(tokens(line));
@@ -135,17 +135,18 @@ fn tree(json: &str, search: &Filter) -> Markup {
                 }
             }
         };
+        let content = content.into_string();
         markup.extend(match parts[..] {
-            [.., "{" | "["] => ["<details open><summary>", &content.0, "</summary>"],
-            ["}" | "]", ..] => ["<div>", &content.0, "</div></details>"],
-            _ => ["<div>", &content.0, "</div>"],
+            [.., "{" | "["] => ["<details open><summary>", &content, "</summary>"],
+            ["}" | "]", ..] => ["<div>", &content, "</div></details>"],
+            _ => ["<div>", &content, "</div>"],
         });
     }
-    html! { .code.json { (PreEscaped(markup)) } }
+    html! { .code.json { (Html::from_already_escaped(markup)) } }
 }
 
 /// A match in the unescaped form marks the whole text.
-fn searched(text: &str, search: &Filter) -> Markup {
+fn searched(text: &str, search: &Filter) -> Html {
     let found = search.find(text.as_bytes());
     marked(
         text,
@@ -153,7 +154,7 @@ fn searched(text: &str, search: &Filter) -> Markup {
     )
 }
 
-fn marked(text: &str, Range { start, end }: Range<usize>) -> Markup {
+fn marked(text: &str, Range { start, end }: Range<usize>) -> Html {
     let end = end.min(text.len());
     html! {
         @match text.get(start..end).filter(|it| !it.is_empty()) {
@@ -225,7 +226,8 @@ mod tests {
         ] {
             let (markup, form) = block(bytes, false, &Filter::default());
             assert_eq!(form, expected);
-            assert!(markup.0.len() < 2 * MAX_TEXT_SIZE && markup.0.contains("Only the start"));
+            let markup = markup.into_string();
+            assert!(markup.len() < 2 * MAX_TEXT_SIZE && markup.contains("Only the start"));
         }
     }
 }

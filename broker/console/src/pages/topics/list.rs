@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::CommandLine;
 use synod_cli::reports::ListedTopic;
 use synod_client::cluster::Metadata;
@@ -75,7 +75,7 @@ fn row(topic: &ListedTopic, metadata: &Metadata) -> Vec<Cell> {
     ]
 }
 
-fn create_form(request: &Request) -> Markup {
+fn create_form(request: &Request) -> Html {
     let fields = html! {
         (Field::new("name", "Name").placeholder("orders").required().text())
         .row {

@@ -12,14 +12,14 @@ pub(crate) mod settings;
 pub(crate) mod summary;
 mod tail;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_client::cluster::Partition;
 
 use crate::request::encoded;
 use crate::ui::{self, Page, Tone};
 
 /// One of a topic's tabs. `page` is the name of its route.
-pub(super) fn topic_page(name: &str, page: &str, body: Markup) -> Page {
+pub(super) fn topic_page(name: &str, page: &str, body: Html) -> Page {
     let tabs = [
         ("Records", "topic"),
         ("Partitions", "topic-partitions"),

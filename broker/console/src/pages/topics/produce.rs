@@ -1,7 +1,7 @@
 //! Producing a record from a form, and producing a stored record again.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Value, json};
 use synod_cli::records::{Encoding, Part, size_of, write_record};
 use synod_cli::{CommandLine, EncodeOptions, escaped_json};
@@ -20,7 +20,7 @@ const MAX_EDITED_SIZE: usize = 64 << 10;
 const MAX_QUOTED_SIZE: usize = 2000;
 
 /// An empty form, or one that is filled with a record for which [`can_edit`] holds.
-pub(super) fn form(request: &Request, topic: &str, record: Option<&ConsumerRecord>) -> Markup {
+pub(super) fn form(request: &Request, topic: &str, record: Option<&ConsumerRecord>) -> Html {
     let text =
         |bytes: Option<&[u8]>| String::from_utf8_lossy(bytes.unwrap_or_default()).into_owned();
     let headers = record.iter().flat_map(|record| &record.headers);
@@ -62,7 +62,7 @@ pub(super) fn can_edit(record: &ConsumerRecord) -> bool {
         })
 }
 
-pub(super) fn again_form(request: &Request, record: &ConsumerRecord) -> Markup {
+pub(super) fn again_form(request: &Request, record: &ConsumerRecord) -> Html {
     let hint = "The copy has the same key, value and headers, and a new timestamp.";
     let field = Field::new("target", "Topic").value(&*record.topic).hint(hint).required().text();
     let target = record_link("record-again", &record.topic, record.partition, record.offset);

@@ -1,7 +1,7 @@
 //! One record, and the download of its key or value.
 
 use bytes::Bytes;
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::CommandLine;
 use synod_cli::records::Part;
 use synod_client::cluster::Isolation;
@@ -103,7 +103,7 @@ async fn part(
     record: &ConsumerRecord,
     which: Part,
     query: &Query,
-) -> Markup {
+) -> Html {
     let Some(bytes) = which.of(record) else {
         let note = if title == "Value" { "null (a tombstone)" } else { "null" };
         return ui::card(title, html! { p .muted { (note) } });
@@ -143,7 +143,7 @@ async fn part(
     }
 }
 
-fn headers(record: &ConsumerRecord) -> Markup {
+fn headers(record: &ConsumerRecord) -> Html {
     let start = |value: &Bytes| {
         content::line(&value[..value.len().min(MAX_HEADER_SIZE)], value.len() > MAX_HEADER_SIZE)
     };

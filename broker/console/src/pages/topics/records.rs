@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::CommandLine;
 use synod_cli::records::Filter;
 use tokio::time::timeout;
@@ -80,7 +80,7 @@ fn is_selection(parameter: &str) -> bool {
     parameter == "name" || is_known && !["cursor", "follow"].contains(&parameter)
 }
 
-fn search_form(request: &Request, name: &str) -> Markup {
+fn search_form(request: &Request, name: &str) -> Html {
     let params = request.query();
     let field = |name, label, example| {
         Field::new(name, label).value(params.get(name).unwrap_or_default()).placeholder(example)
@@ -132,7 +132,7 @@ fn search_form(request: &Request, name: &str) -> Markup {
     }
 }
 
-async fn first_results(request: &Request, query: Query) -> Markup {
+async fn first_results(request: &Request, query: Query) -> Html {
     let read = async {
         let mut browse = Browse::open(query).await?;
         while !browse.has_ended() {
@@ -169,11 +169,11 @@ fn stream_of(request: &Request, query: Query) -> Response {
             })
         })
     });
-    let events = updates.map(|markup| Event::new("replace", markup.0));
+    let events = updates.map(|markup| Event::new("replace", markup));
     Response::events(events.chain(stream::iter([Event::new("end", "")])).boxed_local())
 }
 
-fn results(request: &Request, browse: &Browse) -> Markup {
+fn results(request: &Request, browse: &Browse) -> Html {
     let (scan, count) = (&browse.scan, browse.rows().len());
     let is_search = !scan.query.filter.is_empty();
     let examined = format!(
@@ -225,7 +225,7 @@ fn results(request: &Request, browse: &Browse) -> Markup {
     }
 }
 
-fn running(status: &str) -> Markup {
+fn running(status: &str) -> Html {
     html! {
         .row.status role="status" {
             span .running { (status) }
@@ -235,11 +235,11 @@ fn running(status: &str) -> Markup {
     }
 }
 
-fn failure(problem: &Problem) -> Markup {
+fn failure(problem: &Problem) -> Html {
     html! { #results { (ui::problem(problem)) } }
 }
 
-fn nothing(request: &Request, name: &str) -> Markup {
+fn nothing(request: &Request, name: &str) -> Html {
     let is_narrowed = |(parameter, value): (&str, &str)| {
         parameter != "name" && is_selection(parameter) && !["", "beginning"].contains(&value)
     };

@@ -1,6 +1,6 @@
 //! The figures above a topic's tabs. The script loads them, so that they delay no page.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_cli::reports::ListedTopic;
 use synod_cli::{CommandLine, TopicFeatures};
 use synod_client::admin::{Admin, ConfigEntry, ConfigResource};
@@ -14,7 +14,7 @@ use crate::ui::{self, Page, Tone, format};
 
 const LABELS: [&str; 4] = ["Size", "Records", "In the last minute", "Retention"];
 
-pub(super) fn placeholder(name: &str) -> Markup {
+pub(super) fn placeholder(name: &str) -> Html {
     let content = html! {
         .row { (ui::badge(Tone::Neutral, "Loading…")) }
         (ui::stats(&LABELS.map(|it| (it, count(None)))))

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
-use maud::{Markup, html};
+use maud::{Html, html};
 use synod_client::cluster::Isolation;
 use tokio::time::{Instant, timeout};
 
@@ -22,7 +22,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 const START_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The empty table that the stream fills.
-pub(super) async fn start(request: &Request, query: &Query) -> Markup {
+pub(super) async fn start(request: &Request, query: &Query) -> Html {
     // With a cursor, the records that arrive before the browser opens the stream are shown too.
     let ranges = timeout(START_TIMEOUT, query.remaining()).await.ok().and_then(Result::ok);
     let cursor = ranges.and_then(|ranges| Cursor::at_starts(&ranges).to_text()).unwrap_or_default();
@@ -42,7 +42,7 @@ pub(super) async fn start(request: &Request, query: &Query) -> Markup {
     }
 }
 
-fn status(text: &str) -> Markup {
+fn status(text: &str) -> Html {
     html! { span #tail-status .running { (text) } }
 }
 
@@ -56,7 +56,7 @@ pub(super) fn stream(request: Request, query: Query) -> Response {
             Ok(events) => (events, Some(tail)),
             Err(problem) => {
                 let markup = html! { #tail-status { (ui::problem(&problem)) } };
-                (vec![Event::new("replace", markup.0)], None)
+                (vec![Event::new("replace", markup)], None)
             }
         })
     });
@@ -78,7 +78,7 @@ impl Tail {
         let Some(scan) = &mut self.scan else {
             let mut scan = Scan::new(self.query.clone(), Limits::TAIL)?;
             scan.assign(self.query.remaining().await?).await?;
-            let event = Event::new("replace", status("Waiting for new records…").0);
+            let event = Event::new("replace", status("Waiting for new records…"));
             return Ok(vec![event.at(&Cursor::at_starts(&self.scan.insert(scan).unread))]);
         };
         let (mut newest, mut count) = (VecDeque::new(), 0);
@@ -102,7 +102,7 @@ impl Tail {
             text += &format!(", of which {} came too fast to show", format::count(self.skipped));
         }
         let rows = html! { @for row in &newest { (content::row(&self.request, row)) } };
-        let rows = Event::new("prepend", rows.0).at(&Cursor::at_starts(&scan.unread));
-        Ok(vec![rows, Event::new("replace", status(&text).0)])
+        let rows = Event::new("prepend", rows).at(&Cursor::at_starts(&scan.unread));
+        Ok(vec![rows, Event::new("replace", status(&text))])
     }
 }
