@@ -1,6 +1,6 @@
 //! Today's brokers start on data directories that released versions wrote.
 //!
-//! `broker/tests/fixtures/write` shows the data written with the fifth release. Each earlier one
+//! `broker/tests/fixtures/write` shows the data written with the sixth release. Each earlier one
 //! got the same without the features of the later cluster versions.
 
 use std::fs;
@@ -8,11 +8,12 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::json;
+use synod_cluster::metadata::queue_configs::{MAX_IN_FLIGHT, MAX_RATE, PAUSED};
 
 use super::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::interop::life::build_previous;
 use crate::support::broker::Broker;
-use crate::support::cli::feed;
+use crate::support::cli::{feed, printed};
 
 /// The fixtures are older than the default retention times, which apply at startup.
 const KEEP_OLD_DATA: [&str; 2] =
@@ -126,6 +127,30 @@ async fn the_fifth_releases_data_is_complete_after_a_kill() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_sixth_releases_data_is_complete_after_a_clean_stop() {
+    check_sixth_release("0.5.0").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_sixth_releases_data_is_complete_after_a_kill() {
+    check_sixth_release("0.5.0-killed").await;
+}
+
+#[tokio::test]
+async fn the_sixth_releases_backup_restores_a_cluster_with_its_sealed_access_keys() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let _stopped = unpack_fixture(directory.path(), "0.5.0", &[]).await;
+    let store = store_setting(directory.path());
+    let key_file = directory.path().join("brokers/backup.key");
+    let key_file = format!("--set=backup.key_file={}", key_file.display());
+    let broker = Broker::start_with(&["--restore=monday", &store, &key_file]);
+    printed(&broker, &["cluster", "health", "--wait=60"]);
+    let numbers = printed(&broker, &["consume", "numbers", "-o", "beginning", "-e"]);
+    assert!(numbers.lines().eq((0..1_000).map(|it| it.to_string())), "{numbers}");
+    assert!(printed(&broker, &["access-key", "list"]).contains("alice"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "manual: builds the previous version, which takes minutes"]
 async fn previous_release_at_version_8_is_upgraded_and_rolled_back_under_load() {
     let directory = tempfile::tempdir().expect("a temporary directory");
@@ -175,7 +200,29 @@ async fn check_fourth_release(name: &str) {
 
 async fn check_fifth_release(name: &str) {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let cluster = check_up_to_version_8(directory.path(), name).await;
+    check_up_to_version_9(directory.path(), name).await;
+}
+
+async fn check_sixth_release(name: &str) {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let cluster = check_up_to_version_9(directory.path(), name).await;
+
+    // These brokers inherit the cluster-wide value of nine days.
+    let inherited = cluster.run("cluster config get log.cleaner.delete.retention.ms --json");
+    assert!(inherited.contains(r#""value": "777600000""#), "{inherited}");
+
+    let configs = cluster.ask("group config held");
+    for (name, value) in [(PAUSED, "true"), (MAX_RATE, "50"), (MAX_IN_FLIGHT, "2")] {
+        let config = json!({ "name": name, "value": value, "default": false });
+        assert!(configs.as_array().is_some_and(|all| all.contains(&config)), "{configs}");
+    }
+    cluster.run("queue resume held");
+    let (_, jobs, errors) = cluster.attempt("queue work held --until-empty -- cat");
+    assert_eq!(jobs, "firstthird", "{errors}");
+}
+
+async fn check_up_to_version_9(directory: &Path, name: &str) -> TestCluster {
+    let cluster = check_up_to_version_8(directory, name).await;
     cluster.refused("topic trim ledger --offset end", "POLICY_VIOLATION");
     assert_eq!(cluster.read("ledger"), "entry\n");
     assert_eq!(cluster.read("notes --decode"), "\"valid\"\n");
@@ -183,6 +230,7 @@ async fn check_fifth_release(name: &str) {
     assert_eq!(cluster.read("dlq.mail"), "65\n");
     let (_, jobs, errors) = cluster.attempt("queue work mail --until-empty -- cat");
     assert_eq!(jobs, "waiting", "{errors}");
+    cluster
 }
 
 /// Also raises the cluster version.
