@@ -16,8 +16,15 @@ from process import REPOSITORY, expect, run
 
 LICENSE_FILE = re.compile(r"(un)?licen[cs]e|copying|copyright|notice", re.IGNORECASE)
 
-# Crates without a licence file, each with the crate of the same project that has it.
-LICENSED_WITH = {"mimalloc": "libmimalloc-sys"}
+# Crates without a licence file, each with a crate of the same author and licence that has one.
+LICENSED_WITH = {
+    "jsonschema-graph": "jsonschema",
+    "jsonschema-regex": "jsonschema",
+    "jsonschema-value": "jsonschema",
+    "mimalloc": "libmimalloc-sys",
+    "uuid-simd": "outref",
+    "vsimd": "outref",
+}
 
 
 @dataclass(frozen=True)
