@@ -74,7 +74,8 @@ pub(crate) struct Page {
 impl Page {
     /// `section` is the link of the sidebar that the page belongs to.
     pub(crate) fn new(section: &'static str, title: impl Into<String>, body: Html) -> Self {
-        let (title, tools) = (title.into(), Html::default());
+        let title = title.into();
+        let tools = Html::default();
         Self { section, title, parent: None, tools, body, interval: None, reloads: false }
     }
 
